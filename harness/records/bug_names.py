@@ -26,7 +26,7 @@ _ANIMALS: Final = """
     ant bat bear bee bison camel carp cod crab crane crow deer dove duck eagle eel elk finch fox
     frog gecko goat goose hare hawk heron ibis koala lark lemur lion llama lynx mole moose moth
     newt otter owl panda quail raven robin seal swan tiger trout wren
-""".split()  # noqa: SIM905
+""".split()  # noqa: SIM905 - as above
 
 
 def name_for(origin: object, taken: Collection[str]) -> str:

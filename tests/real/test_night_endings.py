@@ -119,7 +119,7 @@ def test_a_disk_that_stays_full_is_waited_for_once(tmp_path, monkeypatch):
 
     for _ in range(2):
         with pytest.raises(full_disk.DiskFull):
-            full_disk.wait_for_room(tmp_path)
+            full_disk.wait_for_free_space(tmp_path)
     assert clock.sleep.call_count == 1
 
 

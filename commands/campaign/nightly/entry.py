@@ -29,7 +29,11 @@ from reprise.commands.campaign.nightly.own_files import store_of_step
 from reprise.commands.campaign.nightly.processes import lead_session, restart_as_root
 from reprise.commands.campaign.nightly.search_progress import forget_seeds, search_progress
 from reprise.commands.campaign.project.extensions import reload
-from reprise.commands.campaign.run.full_disk import has_room, is_from_full_disk, with_room
+from reprise.commands.campaign.run.full_disk import (
+    despite_full_disk,
+    has_free_space,
+    is_from_full_disk,
+)
 from reprise.commands.campaign.run.process_note import inherited_note, writing_note
 from reprise.commands.campaign.run.real_worlds import Say, ignore
 from reprise.commands.campaign.run.timestamps import start_time_now
@@ -141,7 +145,7 @@ def _exit_on_errors(folder: Path) -> Iterator[None]:
     except KeyboardInterrupt:
         sys.exit(EXIT_INTERRUPTED)
     except Exception as error:  # noqa: BLE001 - reported to the parent in a file
-        if not is_from_full_disk(error) and has_room(folder):
+        if not is_from_full_disk(error) and has_free_space(folder):
             expected = isinstance(error, HarnessError)
             message = str(error) if expected else mistake_in_file(error) or describe_error(error)
             with suppress(OSError):
@@ -184,7 +188,7 @@ def _run_scenario(
     with search_progress(folder) as (records, spent_s, write_down):
 
         def remember(record: RunRecord, spent_s: float) -> None:
-            with_room(store, partial(write_down, record, spent_s))
+            despite_full_disk(store, partial(write_down, record, spent_s))
             observer.add_own_run(record)
 
         for record in records:

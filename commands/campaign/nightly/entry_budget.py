@@ -27,7 +27,7 @@ from reprise.commands.campaign.nightly.processes import (
 )
 from reprise.commands.campaign.project.extensions import registered_files
 from reprise.commands.campaign.project.systems import is_python_file
-from reprise.commands.campaign.run.full_disk import disk_full, has_room, wait_for_room
+from reprise.commands.campaign.run.full_disk import disk_full, has_free_space, wait_for_free_space
 from reprise.commands.campaign.run.process_note import FROM_OUTSIDE, ProcessNote
 from reprise.commands.campaign.search.budget import slack_of
 from reprise.harness.records.night_folder import read_runs
@@ -70,7 +70,7 @@ def run_within_budget(
         finished = sum(not run.interrupted for run in lines.values())
         if finished == planned or not end.is_lost:
             break
-        wait_for_room(store)
+        wait_for_free_space(store)
         spent_s = 0.0  # a search has recorded that time with its seeds
     runs = tuple(lines[number] for number in sorted(lines))
     wall_s = round(took_s(step, time.monotonic() - began_s, runs), 3)
@@ -117,7 +117,7 @@ def _run_process(
             stop_process(process, cleanup_s)
         if code is None:
             return _ProcessEnd(times, is_late=True)
-        if code == EXIT_DISK_FULL or not has_room(store):
+        if code == EXIT_DISK_FULL or not has_free_space(store):
             return _ProcessEnd(str(disk_full(store)), is_lost=True)
         if error.exists():
             return _ProcessEnd(error.read_text(encoding="utf-8"))

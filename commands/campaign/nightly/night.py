@@ -26,7 +26,7 @@ from reprise.commands.campaign.nightly.project import BUILD_LOG, Build, inputs_o
 from reprise.commands.campaign.nightly.pruning import prune
 from reprise.commands.campaign.nightly.skipping import skipped
 from reprise.commands.campaign.nightly.studying import study_bugs
-from reprise.commands.campaign.run.full_disk import with_room
+from reprise.commands.campaign.run.full_disk import despite_full_disk
 from reprise.commands.campaign.run.progress import ProgressReporter, ShowProgress
 from reprise.commands.campaign.run.real_worlds import Say
 from reprise.harness.fetching import is_installed
@@ -72,8 +72,8 @@ def run_night(
         output.progress("nightly", len(plan.steps)) as bar,
     ):
         go_on = partial(_go_on, plan, built, night, bar, scheduler=scheduler, output=output)
-        with_room(night.store, go_on)
-        with_room(night.store, partial(_finish_night, plan, night, night.store, bar))
+        despite_full_disk(night.store, go_on)
+        despite_full_disk(night.store, partial(_finish_night, plan, night, night.store, bar))
 
 
 def masking_logs(plan: NightPlan, night: NightFolder) -> AbstractContextManager[object]:

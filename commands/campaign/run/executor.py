@@ -69,15 +69,15 @@ class Executor(ABC):
         self.running: dict[Any, Any] = {}
         """The tasks without an outcome, oldest first, by their call, worker or future."""
         self.waiting = 0
-        """So many of them hardly compute. They take no room, unless the user has set `jobs`."""
+        """So many of them hardly compute. They are not counted, unless the user has set `jobs`."""
 
-    def has_room(self) -> bool:
+    def can_start_call(self) -> bool:
         """Return whether another call would begin at once."""
         return len(self.running) < self.jobs
 
-    def has_room_for_short_call(self) -> bool:
+    def can_start_short_call(self) -> bool:
         """The same for calls that are over before the load of a single one could be measured."""
-        return self.has_room()
+        return self.can_start_call()
 
     @abstractmethod
     def start(self, task: Any, call: Callable[[], Any]) -> None:
@@ -106,7 +106,7 @@ class Executor(ABC):
         ended: dict[int, CallEnd] = {}
         try:
             while True:
-                while self.has_room() and (entry := next(waiting, None)):
+                while self.can_start_call() and (entry := next(waiting, None)):
                     self.start(entry[0], partial(function, entry[1]))
                 if number in ended:
                     yield ended.pop(number).result()
@@ -154,9 +154,9 @@ class Processes(Executor):
         self._short_jobs = jobs or _JOBS_MIN * len(os.sched_getaffinity(0))
         self._adjusted = (-inf, "")
 
-    def has_room(self) -> bool:
+    def can_start_call(self) -> bool:
         if self.jobs:
-            return super().has_room()
+            return super().can_start_call()
         samples = self._cpu_samples
         return self._working < _JOBS_MIN or (
             self._working < _JOBS_FOR_EACH_CORE * len(os.sched_getaffinity(0))
@@ -164,7 +164,7 @@ class Processes(Executor):
             and idle_share(samples[0], samples[-1]) > _IDLE_SHARE_MIN
         )
 
-    def has_room_for_short_call(self) -> bool:
+    def can_start_short_call(self) -> bool:
         since_s, before = self._adjusted
         if not self.jobs and time.monotonic() >= since_s + 1:
             self._adjusted = (time.monotonic(), _cpu_sample())

@@ -34,7 +34,7 @@ from reprise.commands.campaign.judge.second_tries import after_second_try
 from reprise.commands.campaign.project.systems import is_python_file
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.run.executor import STOP_S, CallEnd, Executor, Inline
-from reprise.commands.campaign.run.full_disk import DiskFull, wait_for_room
+from reprise.commands.campaign.run.full_disk import DiskFull, wait_for_free_space
 from reprise.commands.campaign.run.interrupts import is_interrupted
 from reprise.commands.campaign.run.process_note import FROM_OUTSIDE
 from reprise.commands.campaign.run.stages import CHECKERS
@@ -211,7 +211,7 @@ class SearchLoop:
 
     def _start_runs(self) -> None:
         executor = self._executor
-        while self._unconfirmed and not self._stop_at_first and executor.has_room():
+        while self._unconfirmed and not self._stop_at_first and executor.can_start_call():
             self._start_confirmation(self._unconfirmed.popleft())
         self._set_waiting_runs_aside()
         # The way to another machine takes as long as a quick seed, so these wait there.
@@ -221,8 +221,9 @@ class SearchLoop:
             seed = self._pending[position]
             if seed.is_last:
                 return
-            # A short run has had room when it was planned, and its first try leaves it to a second.
-            if seed.started_s is None and (queues or seed.attempt.is_short or executor.has_room()):
+            # A short run had a free worker when it was planned; its second try takes the same one.
+            needs_no_worker = queues or seed.attempt.is_short
+            if seed.started_s is None and (needs_no_worker or executor.can_start_call()):
                 self._start(seed)
             position += 1
 
@@ -240,7 +241,7 @@ class SearchLoop:
         """Add an attempt to the pending ones, and return whether that was possible."""
         left_s = self._budget.end_s - time.time()
         for_load_s = inf if self._is_simulated else left_for_load_s(left_s, self._besides_load_s)
-        attempt = self._planner.next_attempt(for_load_s, self._has_room_for)
+        attempt = self._planner.next_attempt(for_load_s, self._can_start)
         if attempt is None:
             return False
         if attempt.is_needed:
@@ -251,7 +252,7 @@ class SearchLoop:
         self._pending.append(_Pending(attempt))
         return True
 
-    def _has_room_for(self, claim: Claim) -> bool:
+    def _can_start(self, claim: Claim) -> bool:
         executor = self._executor
         if claim.is_needed or self._is_too_late:
             return claim.is_needed
@@ -260,7 +261,7 @@ class SearchLoop:
         # What an ended seed has left of the list of faults is due once that is recorded.
         if self._next_to_record() or any(task.started_s is None for task in self._pending):
             return False
-        return executor.has_room_for_short_call() if claim.is_short else executor.has_room()
+        return executor.can_start_short_call() if claim.is_short else executor.can_start_call()
 
     def _start(self, seed: _Pending) -> None:
         budget, number = self._budget, seed.attempt.number
@@ -369,7 +370,7 @@ class SearchLoop:
         if end.note and (folder := end.note.folder()):
             self._runner.remove(str(folder.path))
         if self._runner.store and not self._must_stop:
-            wait_for_room(self._runner.store.root)
+            wait_for_free_space(self._runner.store.root)
         seed.was_lost, seed.started_s, seed.has_ended, seed.standing = True, None, False, "works"
 
     def _result_of_error(self, end: CallEnd) -> AttemptResult:

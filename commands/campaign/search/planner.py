@@ -98,12 +98,12 @@ class Planner:
         return {fault: cost_s for fault, cost_s in costs.items() if not self.states.tries(fault)}
 
     def next_attempt(
-        self, left_s: float = inf, has_room: Callable[[Claim], bool] = always
+        self, left_s: float = inf, can_start: Callable[[Claim], bool] = always
     ) -> Attempt | None:
         """Return the next attempt, whose load may last `left_s`. None means that there is none for
-        now: room on the machine, or a result, may allow more.
+        now: a free worker, or a result, may allow more.
         """
-        return self._turns.next_attempt(left_s, has_room)
+        return self._turns.next_attempt(left_s, can_start)
 
     def spend(self, seconds: float, working: Sequence[Attempt]) -> None:
         """Note that time has passed, which these attempts have shared."""

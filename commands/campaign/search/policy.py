@@ -33,8 +33,7 @@ class Work(Enum):
 
 class Claim(NamedTuple):
     """A source asks for a worker, for about `cost_s`. A run that `is_short` computes all the time,
-    so that the machine has room for fewer of them. One that `is_needed` begins whatever is left of
-    the budget.
+    so fewer of them run at once. One that `is_needed` begins whatever is left of the budget.
     """
 
     work: Work

@@ -29,7 +29,7 @@ from reprise.cluster.worlds.linux.archives import unpack
 from reprise.commands.campaign.judge.run_record import NOT_STARTED, UNCHECKED
 from reprise.commands.campaign.run.cutting_off import OutOfTime, cutting_off, give_up_at
 from reprise.commands.campaign.run.evidence import ERROR_FILE, keeping_evidence
-from reprise.commands.campaign.run.full_disk import disk_full, has_room, is_from_full_disk
+from reprise.commands.campaign.run.full_disk import disk_full, has_free_space, is_from_full_disk
 from reprise.commands.campaign.run.interrupts import interruptible
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.stages import StageTimes, listening
@@ -99,7 +99,7 @@ class AttemptRunner(msgspec.Struct, frozen=True):
         except NotDeterministic:
             raise
         except Exception as error:
-            if self.store and (is_from_full_disk(error) or not has_room(self.store.root)):
+            if self.store and (is_from_full_disk(error) or not has_free_space(self.store.root)):
                 raise disk_full(self.store.root) from None
             if not isinstance(error, RunFailed):
                 raise

@@ -18,7 +18,7 @@ _Source = TypeVar("_Source", bound=Source)
 
 
 def always(_claim: Claim) -> bool:
-    """Have room for every claim."""
+    """Let every claim start."""
     return True
 
 
@@ -39,11 +39,11 @@ class SourceTurns(Generic[_Source]):
         self._known: set[CauseAndAcceptance] = set()
 
     def next_attempt(
-        self, left_s: float = inf, has_room: Callable[[Claim], bool] = always
+        self, left_s: float = inf, can_start: Callable[[Claim], bool] = always
     ) -> Attempt | None:
         """Return the next attempt, whose load may last `left_s`; None if there is none for now.
 
-        If the source in turn has no room, the others wait too. Short runs would otherwise keep the
+        If the source in turn cannot start, the others wait too. Short runs would otherwise keep the
         machine so busy that no long one ever begins.
         """
         claims = {source: claim for source in self.sources if (claim := source.claim(left_s))}
@@ -51,7 +51,7 @@ class SourceTurns(Generic[_Source]):
             self._used[source] = max(self._used[source], self._level)
         for source in in_turn(claims, self._used):
             claim = claims[source]
-            answer = source.next_attempt(left_s) if has_room(claim) else WAIT
+            answer = source.next_attempt(left_s) if can_start(claim) else WAIT
             if isinstance(answer, Attempt):
                 self._under_way[id(answer)] = answer, source, claim
                 self._level = max(self._level, self._used[source])

@@ -31,11 +31,11 @@ class KnownCauses(msgspec.Struct, frozen=True):
 
     causes: frozenset[CauseAndAcceptance] = frozenset()
     places: frozenset[tuple[Cause, Place]] = frozenset()
-    has_room: bool = True
+    can_hold_more: bool = True
 
     def needs_spare(self, record: RunRecord) -> bool:
         """Return whether `record` is a crash state that may be the only run of a window."""
-        return self.has_room and not self.places.issuperset(_failed_places(record))
+        return self.can_hold_more and not self.places.issuperset(_failed_places(record))
 
 
 class SpareRuns:
@@ -54,7 +54,7 @@ class SpareRuns:
     def known(self, causes: Iterable[CauseAndAcceptance] = ()) -> KnownCauses:
         """Return what a worker must know, in a search that has stored these `causes`."""
         full = frozenset(place for place, runs in self._runs.items() if runs >= RUNS_AT_A_PLACE)
-        return KnownCauses(frozenset(causes), full, has_room=self._held < SPARE_RUNS_MAX)
+        return KnownCauses(frozenset(causes), full, can_hold_more=self._held < SPARE_RUNS_MAX)
 
 
 def with_windows(groups: Iterable[CauseGroup], records: Sequence[RunRecord]) -> list[CauseGroup]:

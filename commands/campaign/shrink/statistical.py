@@ -127,7 +127,9 @@ class _Shrinking:
         with closing(executor_for(jobs, preload=[__name__])) as executor:
             try:
                 while self._may_go_on(budget_s):
-                    while executor.has_room() and (tally := trials.begin(budget_s - self.used_s)):
+                    while executor.can_start_call() and (
+                        tally := trials.begin(budget_s - self.used_s)
+                    ):
                         is_new = tally not in self._stored
                         order = self._order(tally.scenario, end_s, stores_failure=is_new)
                         executor.start((tally, self._clock()), order.run)
@@ -180,7 +182,7 @@ class _Shrinking:
         ):
             try:
                 while self._may_go_on(budget_s):
-                    while executor.has_room() and (seeded := next(waiting, None)):
+                    while executor.can_start_call() and (seeded := next(waiting, None)):
                         executor.start(None, self._order(seeded, end_s, stores_failure=False).run)
                     if not executor.running:
                         break

@@ -165,7 +165,7 @@ def _try_states(
     with closing(executor), ExitStack() as cleanup:
         cleanup.callback(executor.stop, STOP_S)
         while not (is_cut() or any(_shows(attempt, aim) for attempt in attempts)):
-            while executor.has_room_for_short_call() and (order := survey.next_order()):
+            while executor.can_start_short_call() and (order := survey.next_order()):
                 start(order)
             if not executor.running:
                 break
