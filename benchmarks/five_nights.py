@@ -144,7 +144,7 @@ def live_through_nights(
                 commits.append(present[number])
                 continue
             edits = undone(mistake["edits"]) if step == "revert" else mistake["fix"]
-            repository.commit(f"{step.capitalize}: {mistake['subject']}", edits)
+            repository.commit(f"{step.capitalize()}: {mistake['subject']}", edits)
             ends.append((number, present.pop(number), len(nights)))
         nights.append(results := repository.night())
         failing = [bug for bug in results["bugs"] if bug["fails_night"]]
