@@ -120,6 +120,7 @@ def test_a_new_bug_is_named_with_its_hunk(checkout):
     code, result, _ = guard(checkout, checkout.base)
 
     assert (code, result["checks"][0]["state"]) == (1, "new")
+    assert "passed" not in [check["state"] for check in result["checks"]]
     [line] = added_lines(result)
     assert REFUSES[1].strip() in line
 

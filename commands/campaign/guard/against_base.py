@@ -43,7 +43,7 @@ from reprise.reports.bisection_text import runs_phrase
 
 _RUNS_OF_A_FIRST_LOOK: Final = 3
 """So many clean runs of the base are made before a failure is shrunk and its rate is measured."""
-_NO_TIME: Final = "the time to test the base has ended; the key bisect of the plan gives it more"
+_NO_TIME: Final = "the time to test the base has ended; give the plan's key bisect a longer time"
 
 
 class Judgement(NamedTuple):

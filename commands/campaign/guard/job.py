@@ -24,7 +24,7 @@ from reprise.commands.campaign.nightly.reproducer_process import REPRODUCERS_SHA
 from reprise.commands.campaign.nightly.skipping import skipped
 from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.harness.errors import UserMistake
-from reprise.harness.records.guard import Check, CheckState, GuardResult, result_of
+from reprise.harness.records.guard import GRADE_OF, Check, CheckState, GuardResult, result_of
 from reprise.harness.records.night_causes import CauseMemory
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import read_memory
@@ -103,11 +103,17 @@ def _checks(
             bugs.judge_seen(is_plan_changed=is_plan_changed)
     memory = read_memory(night.store, plan.name)
     failing = {cause.entry for cause in memory.causes if cause.last_seen.night == night.path.name}
-    entries = (
+    of_bugs = bugs.checks()
+    entries = [
         entry_check(step, outcomes.get(step.name), has_causes=step.name in failing)
         for step in plan.steps
-    )
-    return [*bugs.checks(), *entries]
+    ]
+    if any(GRADE_OF[check.state] in ("failed", "unknown") for check in of_bugs):
+        # Beside such a bug, the entry that has shown it must not look as if it had passed.
+        entries = [
+            check for check in entries if check.state != "passed" or check.name not in failing
+        ]
+    return [*of_bugs, *entries]
 
 
 def _try_reproducers(
@@ -142,12 +148,20 @@ def entry_check(step: PlanEntry, outcome: EntryOutcome | None, *, has_causes: bo
         case "skipped":
             state = "not tested"
         case "passed":
-            state = "passed"
+            state, words = "passed", _phrase_of_a_pass(step, outcome)
         case "failed" if has_causes and _has_only_failures_or_passes(outcome):
             state, words = "passed", "it has run, and its failures are judged as bugs"
         case "unknown" if _is_only_too_short(outcome):
             state, words = "passed", f"no failure, but a night tests more: {outcome.runs[0].words}"
     return Check(kind="entry", name=step.name, state=state, words=words)
+
+
+def _phrase_of_a_pass(step: PlanEntry, outcome: EntryOutcome) -> str:
+    """The advice of a thin search is left out, since ``--budget`` of a guard is another option."""
+    runs = tuple(replace(run, thin={}) for run in outcome.runs)
+    words = outcome_phrase(step, replace(outcome, runs=runs))
+    is_thin = any(run.thin for run in outcome.runs)
+    return f"{words}; thin, since it had no time for all faults" if is_thin else words
 
 
 def _has_only_failures_or_passes(outcome: EntryOutcome) -> bool:

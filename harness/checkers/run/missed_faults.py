@@ -152,7 +152,10 @@ def why_missed(begun: BegunFault, run: Run) -> str:
         return f"it failed: {value[FAILURE]}"
     if f == "episode":
         step = _missed_step(begun)
-        return step and f"its step {shown_step(step)!r} had no effect; change or remove that step"
+        advice = "change or remove that step"
+        if step.startswith("arm-"):
+            advice += ", or wait longer for its crash, as with 'await-crash 10000'"
+        return step and f"its step {shown_step(step)!r} had no effect; {advice}"
     if f in ("arm", "crash-point"):
         return "" if begun.fired else "no target came there; give it more time or more load"
     if f in ("disk-crash", "timed-fault"):
