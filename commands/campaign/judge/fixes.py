@@ -8,7 +8,12 @@ it first. Each function returns what the repeat lacks as evidence, or None if it
 from __future__ import annotations
 
 from reprise.commands.campaign.judge.goals import Fix
-from reprise.commands.campaign.judge.run_record import RunRecord, record_of
+from reprise.commands.campaign.judge.run_record import (
+    SEED,
+    RunRecord,
+    reasons_for_unknown,
+    record_of,
+)
 from reprise.harness.checkers.run.logged_errors import LoggedErrors
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.records.cluster_states import crash_of
@@ -27,15 +32,32 @@ def lack_of_passed_run(passed: RunRecord, fix: Fix | None) -> Lack | None:
     """Judge a repeat that has passed. Without a `fix`, it only has to be complete."""
     if not passed.is_complete:
         return UNPROVEN
-    if fix is None:
-        return None
+    return _lack_of_run_without_failure(passed, fix) if fix else None
+
+
+def lack_of_unknown_run(unknown: RunRecord, fix: Fix | None) -> Lack | None:
+    """Judge a repeat that is unknown.
+
+    Shrinking removes the operations that a failure does not need, so the other checkers of its
+    reproducer may have nothing to judge, whatever the program does. A repeat counts if only those
+    checkers return unknown, and for the same reasons as in the run that failed.
+    """
+    is_plain = (unknown.kind, unknown.outcome) == (SEED, "unknown") and not unknown.blocks_pass
+    if not (fix and is_plain and unknown.undecided):
+        return UNPROVEN
+    if not {*unknown.undecided} <= {*reasons_for_unknown(fix.failed)}:
+        return UNPROVEN
+    return _lack_of_run_without_failure(unknown, fix)
+
+
+def _lack_of_run_without_failure(repeat: RunRecord, fix: Fix) -> Lack | None:
     # A line in a log hides nothing, and neither has a cause that the failure had too. An aimed run
     # has judged that itself.
     harmless = {sighting.signature for sighting in fix.failed.sightings}
-    hiding = {cause for cause in passed.accepted_causes if cause.checker != LoggedErrors.name}
+    hiding = {cause for cause in repeat.accepted_causes if cause.checker != LoggedErrors.name}
     if not (hiding <= harmless or crash_of(fix.failed)):
         return MAY_BE_HIDDEN
-    return _missing_evidence(passed, fix)
+    return _missing_evidence(repeat, fix)
 
 
 def lack_of_invalid_run(invalid: RunResult, fix: Fix) -> Lack | None:

@@ -132,6 +132,8 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     """The first finding of each cause, accepted or not, and of each consequence."""
     user_checkers: tuple[str, ...] = ()
     """The names of the user's own checkers that have judged it."""
+    undecided: tuple[str, ...] = ()
+    """Of an unknown run whose data was read back: its `reasons_for_unknown`."""
     crash: CrashPlaces | None = None
     """Of a crash state: where its nodes stood."""
     spare_run: str = ""
@@ -216,6 +218,7 @@ def record_of(results: RunResult, run: str = "", kind: AttemptKind = SEED) -> Ru
     what = results.facts.get(OVERDUE_WORK, "")
     if state == CRASH_STATE and results.valid is not True:
         what = next(map(summary, results.evidence), "")
+    is_undecided = results.valid == "unknown" and results.is_read_back
     return RunRecord(
         seed=results.seed,
         valid=results.valid,
@@ -239,4 +242,14 @@ def record_of(results: RunResult, run: str = "", kind: AttemptKind = SEED) -> Ru
         user_checkers=tuple(
             name for name, checker in results.checkers.items() if checker.user_defined
         ),
+        undecided=reasons_for_unknown(results) if is_undecided else (),
+    )
+
+
+def reasons_for_unknown(results: RunResult) -> tuple[str, ...]:
+    """Return each checker that has returned unknown, with its reason."""
+    return tuple(
+        f"{name}: {'; '.join(map(summary, checker.evidence))}"
+        for name, checker in results.checkers.items()
+        if checker.valid == "unknown"
     )

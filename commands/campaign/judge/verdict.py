@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from reprise.cluster.worlds.time_spent import SPENT, describe_long_wait
-from reprise.commands.campaign.judge.fixes import lack_of_passed_run
+from reprise.commands.campaign.judge.fixes import lack_of_passed_run, lack_of_unknown_run
 from reprise.commands.campaign.judge.goals import Goals
 from reprise.commands.campaign.judge.run_record import (
     CONTROL,
@@ -95,7 +95,8 @@ def judge_tally(goals: Goals, tally: Tally, wall_s: float) -> SearchVerdict:
     if failure := next((attempt for attempt in attempts if attempt.is_failure), None):
         return SearchVerdict(False, failure)
     if doubt := _first_doubt(tally):
-        return SearchVerdict("unknown", doubt, _reasons_for(doubt))
+        lack = lack_of_unknown_run(doubt, goals.fix)
+        return SearchVerdict("unknown", doubt, _reasons_for(doubt), lack=lack)
     if lost := [attempt for attempt in attempts if attempt.outcome == "error"]:
         return SearchVerdict("unknown", reasons=[f"seed {lost[0].seed} could not be run"])
     if not any(attempt.state in (COUNTED, CRASH_STATE) for attempt in attempts):
@@ -114,7 +115,7 @@ def judge_tally(goals: Goals, tally: Tally, wall_s: float) -> SearchVerdict:
         )
     seeds = [seed for seed in tally.telling_seeds if not seed.is_masked]
     evidence = [lack_of_passed_run(seed, goals.fix) for seed in seeds if seed.outcome == "passed"]
-    lack: Lack | None = None if None in evidence else evidence[0] if evidence else UNPROVEN
+    lack = None if None in evidence else evidence[0] if evidence else UNPROVEN
     return SearchVerdict(True, thin=_thin(goals, tally, budget_s, wall_s), lack=lack)
 
 

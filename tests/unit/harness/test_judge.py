@@ -126,6 +126,32 @@ def test_a_run_with_only_the_other_cause_is_clean_if_the_checker_has_decided(
     assert (runs.total, runs.clean, runs.with_other_causes) == (1, is_clean, is_clean)
 
 
+IDLE = {"valid": UNKNOWN, "evidence": [{"checker": "queue", "what": "nothing was enqueued"}]}
+STUCK = {"valid": UNKNOWN, "evidence": [{"checker": "queue", "what": "no final read"}]}
+
+
+@pytest.mark.parametrize(
+    ("checkers", "more", "is_clean"),
+    [
+        ({"queue": IDLE}, {}, True),
+        ({"queue": STUCK}, {}, False),
+        ({"queue": IDLE, "set": STUCK}, {}, False),
+        ({"queue": IDLE}, {"is_read_back": False}, False),
+        ({"queue": IDLE}, {"facts": {}}, False),
+    ],
+)
+def test_a_repeat_is_clean_although_a_checker_is_as_idle_as_in_the_failure(
+    checkers, more, is_clean
+):
+    """A shrunk run may have no operation left, and its bug could otherwise never be fixed."""
+    failed = results("failed", checkers={**results("failed").checkers, "queue": IDLE})
+    repeat = results("unknown", checkers={"set": {"valid": True}, **checkers}, **more)
+
+    verdict = judge(Goals(fix=Fix(BUG, failed, has_exact_faults=True)), [record_of(repeat)])
+
+    assert (verdict.valid, verdict.lack is None) == (UNKNOWN, is_clean)
+
+
 def test_a_failed_assert_that_hides_the_sought_one_decides_nothing():
     """The later assert of that rule was never reached."""
     found = {"checker": "set", "invariant": BUG.anomaly, "message": "first", "hides": "later ones"}
