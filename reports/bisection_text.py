@@ -67,7 +67,8 @@ def cure_sentence(cure: Cure, whole: str = "commit") -> str:
     these = "this hunk" if len(cure.hunks) == 1 else f"these {len(cure.hunks)} hunks"
     before, reverted = cure.before, cure.reverted
     rate = f"{before.hits} of {counted(before.hits + before.clean, 'run')}"
-    sentences = [f"The {whole} fails in {rate}; with {these} reverted, in 0 of {reverted.clean}."]
+    tested = f"The code of {cure.tested_at[:7]}" if cure.tested_at else f"The {whole}"
+    sentences = [f"{tested} fails in {rate}; with {these} reverted, in 0 of {reverted.clean}."]
     if reverted.with_other_causes:
         sentences.append(f"Of these, {reverted.with_other_causes} still failed for another cause.")
     if reverted.at_neighbours:

@@ -326,7 +326,11 @@ def _status(cause: KnownCause, step: PlanEntry | None, *, is_seen: bool) -> list
     if step.expect == "invalid" and cause.state in FAILING:
         sentences.append(f"The plan expects “{cause.entry}” to fail.")
     if cause.state == "new" and cause.first_seen.night != cause.last_seen.night:
-        sentences.append("It was accepted, but has now shown in a way that no line covers.")
+        sentences.append(
+            "It was accepted, but has now shown in a way that no line covers."
+            if "accepted" in cause.marks[-2:]
+            else "It counted as a symptom of another bug, but has outlived the fix of that one."
+        )
     if not is_seen and not cause.is_lead:
         sentences.append("It was not seen tonight. It is fixed when its bug is.")
     elif not is_seen and cause.has_changed:

@@ -98,9 +98,11 @@ class Cure(msgspec.Struct, kw_only=True):
     hunks: list[Hunk] = []
     hunks_in_commit: int = 0
     before: Runs = msgspec.field(default_factory=Runs)
-    """The runs of the guilty commit."""
+    """The runs of the guilty commit, or those of `tested_at`."""
     reverted: Runs = msgspec.field(default_factory=Runs)
     """Those without `hunks`."""
+    tested_at: str = ""
+    """The later commit at which they were reverted, if they were known from another cause."""
 
 
 class Bisection(msgspec.Struct, kw_only=True):

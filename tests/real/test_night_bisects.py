@@ -23,6 +23,8 @@ from tally_checkout import (
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
+ENDS_EACH_RUN = ("    if (f && fread(", '    if (f) DIE("no\\n"); if (f && fread(')
+
 
 def added_lines(cause):
     hunks = cause["bisection"]["cure"]["hunks"]
@@ -94,11 +96,27 @@ def test_a_fix_is_proved_although_a_new_bug_ends_each_run_first(tmp_path):
     checkout.commit("First", REPLAYS)
     checkout.night()
     checkout.commit("Mend", REPLAYS[::-1])
-    checkout.commit("Second", ("    if (f && fread(", '    if (f) DIE("no\\n"); if (f && fread('))
+    checkout.commit("Second", ENDS_EACH_RUN)
 
     checkout.night()
 
     assert sorted(bugs(checkout).values()) == [("fixed", "First"), ("new", "Second")]
+
+
+@pytest.mark.long("variants")
+def test_a_bug_is_traced_through_commits_in_which_a_fixed_one_ends_each_run(tmp_path):
+    """These commits are tested without the hunk of the fixed bug."""
+    checkout = Checkout(tmp_path, IN_CHECKPOINT)
+    checkout.night()
+    checkout.commit("First", ENDS_EACH_RUN)
+    checkout.commit("Second", REPLAYS)
+    checkout.commit("Harmless", HARMLESS[0])
+    checkout.night()
+    checkout.commit("Mend", ENDS_EACH_RUN[::-1])
+
+    checkout.night()
+
+    assert [blame for _, blame in sorted(bugs(checkout).values())] == ["First", "Second"]
 
 
 @pytest.mark.long("variants")

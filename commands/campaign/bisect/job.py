@@ -25,7 +25,12 @@ from reprise.commands.campaign.bisect.cluster_runs import ClusterRequest, run_cl
 from reprise.commands.campaign.bisect.commit_runs import SystemCommitRequest, run_commit
 from reprise.commands.campaign.bisect.commit_tester import CommitTester, SystemTester
 from reprise.commands.campaign.bisect.history import History, commit_range
-from reprise.commands.campaign.bisect.known_cures import GuiltyChange, try_cure, without
+from reprise.commands.campaign.bisect.known_cures import (
+    GuiltyChange,
+    TriedCures,
+    try_cures,
+    without,
+)
 from reprise.commands.campaign.bisect.old_builds import building_without_overlay
 from reprise.commands.campaign.bisect.overlay import Overlay, overlay_obstacle
 from reprise.commands.campaign.bisect.reverts import Reverts
@@ -43,7 +48,7 @@ from reprise.commands.campaign.subjects.known_names import known_in
 from reprise.commands.campaign.systems.repeats import folder_for_repeats
 from reprise.harness.errors import UserMistake
 from reprise.harness.git import git_text
-from reprise.harness.records.bisection import Bisection, Cure, Runs, TestedCommit
+from reprise.harness.records.bisection import Bisection, Runs, TestedCommit
 from reprise.harness.records.changes import Hunk
 from reprise.harness.records.explanation import add_to_explanation, read_explanation
 from reprise.harness.records.failure_cause import Cause
@@ -152,12 +157,11 @@ def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
     return result, logs
 
 
-def try_known_cure(order: BisectionOrder, commit: str, known: Cure) -> Cure:
-    """Return whether the `known` hunks of `commit` cure the cause. Raises UserMistake."""
+def try_known_cures(order: BisectionOrder, commit: str, bugs: Sequence[Blame]) -> TriedCures:
+    """See `try_cures`. Raises OutOfTime and UserMistake."""
     with testing_commits(order) as tester:
-        clone = tester.clone.folder
-        earlier_bugs = _still_in(commit, [GuiltyChange(clone, blame) for blame in order.without])
-        return try_cure(clone, commit, known, without(earlier_bugs, partial(_test, order, tester)))
+        changes = [GuiltyChange(tester.clone.folder, blame) for blame in bugs]
+        return try_cures(commit, changes, partial(_test, order, tester))
 
 
 def try_commit(order: BisectionOrder, commit: str, clean_needed: int) -> TestedCommit:

@@ -7,15 +7,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+import msgspec
 from msgspec.structs import replace
 
 from reprise.commands.campaign.bisect.bisection import TestCommit
 from reprise.commands.campaign.bisect.clone import cloned
 from reprise.commands.campaign.bisect.reverts import Reverts
 from reprise.commands.campaign.bisect.rules import clean_runs_for_a_step
-from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.harness.git import git_text
-from reprise.harness.records.bisection import Cure, TestedCommit
+from reprise.harness.records.bisection import Runs, TestedCommit
 from reprise.harness.records.night_blame import Blame
 
 
@@ -25,7 +25,7 @@ class GuiltyChange:
     def __init__(self, clone: Path, blame: Blame) -> None:
         self._reverts = reverts = Reverts(clone, blame.commit, ".")
         self._edits = reverts.edits_at(blame.hunks) if blame.hunks else reverts.edits
-        self._has_hunks = bool(blame.hunks)
+        self.blame = blame
 
     def taken_from(self, commit: str) -> str:
         """Return a commit like `commit` without this change; `commit` itself if it lacks that."""
@@ -37,7 +37,7 @@ class GuiltyChange:
         A change of just some lines of a whole commit says nothing, since most of them are harmless.
         """
         without = self._reverts.later_commit_without(commit, self._edits)
-        return without == commit or (not without and self._has_hunks)
+        return without == commit or (not without and bool(self.blame.hunks))
 
 
 def is_gone(repository: Path, blame: Blame, commit: str) -> bool:
@@ -51,33 +51,70 @@ def is_gone(repository: Path, blame: Blame, commit: str) -> bool:
 
 
 def without(changes: Sequence[GuiltyChange], test: TestCommit) -> TestCommit:
-    """Return a `test` that takes these `changes` out of each commit first."""
+    """Return a `test` that takes these `changes` out of each commit first.
+
+    Later code may need their lines. So a commit that cannot be judged without them is tested as it
+    is.
+    """
 
     def test_without(commit: str, clean_needed: int | None) -> TestedCommit:
-        cured = commit
-        for change in changes:
-            cured = change.taken_from(cured)
-        return replace(test(cured, clean_needed), commit=commit)
+        cured = _taken_from(commit, changes)
+        tested = test(cured, clean_needed)
+        if tested.mark == "skip" and cured != commit:
+            tested = test(commit, clean_needed)
+        return replace(tested, commit=commit)
 
     return test_without
 
 
-def try_cure(clone: Path, commit: str, known: Cure, test: TestCommit) -> Cure:
-    """Return whether the `known` hunks of `commit` cure the cause that `test` looks for.
+class TriedCures(msgspec.Struct, kw_only=True):
+    """What the reverts of known bugs have shown about one cause."""
 
-    That takes the runs of two commits. A whole bisection would first have to find them.
+    guilty: Blame | None = None
+    """The bug whose revert cures it. The runs `before` and after that revert prove it."""
+    before: Runs = msgspec.field(default_factory=Runs)
+    reverted: Runs = msgspec.field(default_factory=Runs)
+    innocent: list[Blame] = []
+    """The bugs without which it still shows."""
+
+
+def try_cures(commit: str, changes: Sequence[GuiltyChange], test: TestCommit) -> TriedCures:
+    """Find out which of the `changes` gives `commit` the cause that `test` looks for. The likeliest
+    comes first. Raises OutOfTime.
+
+    All of them are reverted at once, since each may end the runs before another's symptom shows.
+    If that cures the cause, they are put back one at a time: a single failure then names the guilty
+    one, whereas it takes many clean runs to clear one.
     """
-    reverts = Reverts(clone, commit, ".")
-    cure = Cure(end="none", hunks_in_commit=known.hunks_in_commit)
-    try:
-        cure.before = test(commit, None).runs
-        if cure.before.hits:
-            edits = reverts.edits_at([hunk.place for hunk in known.hunks])
-            needed = clean_runs_for_a_step(cure.before.rate, 1)
-            tested = test(reverts.commit_without(edits), needed)
-            cure.reverted = tested.runs
-            if tested.mark == "good":
-                cure.end, cure.hunks = "found", known.hunks
-    except OutOfTime:
-        cure.end = "budget"
-    return cure
+    as_it_is = test(commit, None).runs
+    if not as_it_is.hits:
+        return TriedCures()
+    clean_needed = clean_runs_for_a_step(as_it_is.rate, len(changes))
+
+    def test_without(reverted: Sequence[GuiltyChange]) -> TestedCommit:
+        return test(_taken_from(commit, reverted), clean_needed)
+
+    without_all = test_without(changes)
+    if without_all.mark == "bad":
+        return TriedCures(innocent=[change.blame for change in changes])
+    if without_all.mark == "good" and len(changes) > 1:
+        for change in changes:
+            alone = test_without([other for other in changes if other is not change])
+            if alone.mark == "bad":
+                return TriedCures(guilty=change.blame, before=alone.runs, reverted=without_all.runs)
+    # It needs several of them together, or the commit does not run without one.
+    innocent = []
+    for change in changes:
+        without_one = test_without([change])
+        if without_one.mark == "good":
+            return TriedCures(guilty=change.blame, before=as_it_is, reverted=without_one.runs)
+        if without_one.mark == "bad":
+            innocent.append(change.blame)
+    return TriedCures(innocent=innocent)
+
+
+def _taken_from(commit: str, changes: Sequence[GuiltyChange]) -> str:
+    """The order is fixed, so that the same changes give the same commit, whose runs are kept."""
+    for change in sorted(changes, key=lambda change: (change.blame.commit, change.blame.hunks)):
+        commit = change.taken_from(commit)
+    return commit

@@ -10,7 +10,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final
 
 from msgspec.structs import replace
 
@@ -21,7 +20,7 @@ from reprise.commands.campaign.bisect.job import (
     bisect_run,
     note_guilty_hunks,
     try_commit,
-    try_known_cure,
+    try_known_cures,
 )
 from reprise.commands.campaign.bisect.known_cures import is_gone
 from reprise.commands.campaign.nightly.bisection_start import (
@@ -49,11 +48,9 @@ from reprise.harness.records.night_bisections import KeptBisection, read_bisecti
 from reprise.harness.records.night_blame import Blame
 from reprise.harness.records.night_causes import KnownCause
 from reprise.harness.records.night_folder import NightFolder
+from reprise.harness.records.night_memory import read_memory
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.store import RunFolder, open_run
-
-_SHARE_OF_A_CURE: Final = 1 / 3
-"""So much of the time that is left may go to one known cure, which may be the wrong one."""
 
 
 class Bisections:
@@ -64,6 +61,7 @@ class Bisections:
         self._steps = {step.name: step for step in plan.steps}
         self._earlier_turns: dict[tuple[str, str], int] = {}
         self._has_setting: dict[tuple[str, str], bool] = {}
+        self._gone: dict[tuple[Blame, str], bool] = {}
         self.began_s = time.monotonic()
         self.has_built_old_commit = False
         """Whether that was without an overlay."""
@@ -104,19 +102,22 @@ class Bisections:
                 note_guilty_hunks(self._run_of(cause), cause.example.cause, own.result)
             else:
                 results = (self._kept(other).result for other in others if other is not cause)
-                order = replace(self.order_for(cause, own), likely=[*filter(None, results)])
+                order = replace(
+                    self.order_for(cause, own),
+                    likely=[*filter(None, results)],
+                    without=self._bugs_in_the_way(cause),
+                )
                 shown = printable(cause.signature)
                 self._bar.say(f"{cause.entry}: looking for the commit of {shown}")
                 own.turns += time.monotonic() < order.end_s
                 own.result, own.reason = bisect_run(order)[0], ""
             repository = repository_of(cause, step, self._night)
             blame = blame_for(cause, own.result, repository, self._mask(step))
-            if blame and blame != cause.origin.blame:
+            if blame and blame not in (cause.origin.blame, *cause.origin.hidden_by):
                 origin = replace(cause.origin, blame=blame, is_bisected=is_bisected)
                 note_origin(self._night, cause, origin)
-                # The bisection may have begun before the commit was reverted.
-                is_resumed = own.bad != cause.last_seen.commit.id
-                if is_resumed and self._has_outlived(cause, blame):
+                # An older bug with the same symptom may have been reverted since.
+                if cause.last_seen.night == self._night.path.name and self._is_gone(cause, blame):
                     note_lost_blame(self._night, cause, blame)
         except (HarnessError, OSError) as error:
             own.reason = self._mask(step).text(str(error)).partition("\n")[0]
@@ -124,28 +125,48 @@ class Bisections:
         if own.result and not own.reason and (own.result.cure or own.result).end == "interrupted":
             raise KeyboardInterrupt
 
-    def try_cure(self, cause: KnownCause, other: KnownCause) -> None:
-        """Test whether the guilty hunks of `other` cure `cause`, and note what that has shown."""
-        own, known, blame = self._kept(cause), self._kept(other).result, other.origin.blame
-        if not (blame and known and known.cure and known.guilty_hunks):
-            return
+    def possible_cures(self, cause: KnownCause, others: Sequence[KnownCause]) -> list[KnownCause]:
+        """Return one of the `others` for each bug whose hunks may cure `cause`, in their order."""
+        by_cure = {
+            other.origin.blame: other
+            for other in reversed(others)
+            if other.origin.is_bisected and other.origin.blame and other.origin.blame.hunks
+        }
         with suppress(HarnessError, OSError):  # its own bisection says what is in the way
-            # A bug that no longer shows may have been reverted.
-            if other.last_seen.night != self._night.path.name and self._has_outlived(cause, blame):
-                return
-            shown = printable(cause.signature)
-            self._bar.say(f"{cause.entry}: trying the cure of {other.bug} on {shown}")
+            present = [other for blame, other in by_cure.items() if not self._is_gone(cause, blame)]
+            return sorted(present, key=others.index)
+        return []
+
+    def try_cures(self, cause: KnownCause, others: Sequence[KnownCause], share: float) -> bool:
+        """Test whether the hunks of one of the `others` cure `cause` in the commit that has last
+        shown it, and note what that proves. Return whether this `share` of the time was enough.
+        """
+        own, commit = self._kept(cause), cause.last_seen.commit.id
+        known = {other.origin.blame: self._kept(other) for other in others if other.origin.blame}
+        names = ", ".join(other.bug for other in others)
+        self._bar.say(f"{cause.entry}: trying the cure of {names} on {printable(cause.signature)}")
+        try:
             order, now_s = self.order_for(cause, own), time.monotonic()
-            end_s = now_s + _SHARE_OF_A_CURE * (order.end_s - now_s)
-            order = replace(order, end_s=end_s, without=other.origin.hidden_by)
-            cure = try_known_cure(order, blame.commit, known.cure)
-            if cure.end == "found":
-                own.result, own.reason = replace(known, cure=cure, tested=[], confidence=None), ""
-                note_origin(self._night, cause, replace(cause.origin, blame=blame))
-            elif cure.reverted.hits:
-                refuted = (*cause.origin.not_cured_by, blame.cure)
-                note_origin(self._night, cause, replace(cause.origin, not_cured_by=refuted))
-            write_bisection(self._night.store, self._plan.name, cause, own)
+            order = replace(order, end_s=now_s + share * (order.end_s - now_s))
+            tried = try_known_cures(order, commit, [*known])
+        except OutOfTime:
+            return False
+        except (HarnessError, OSError):
+            return True
+        result = known[tried.guilty].result if tried.guilty else None
+        if result and result.cure:
+            cure = replace(
+                result.cure, before=tried.before, reverted=tried.reverted, tested_at=commit
+            )
+            own.result, own.reason = replace(result, cure=cure, tested=[], confidence=None), ""
+            note_origin(self._night, cause, replace(cause.origin, blame=tried.guilty))
+        elif tried.innocent:
+            refuted = {*cause.origin.not_cured_by, *(blame.cure for blame in tried.innocent)}
+            note_origin(self._night, cause, replace(cause.origin, not_cured_by=(*sorted(refuted),)))
+            if own.bad != commit:  # in that older commit, another bug may have had this symptom
+                own.basis = ""
+        write_bisection(self._night.store, self._plan.name, cause, own)
+        return True
 
     def passes_without(self, cause: KnownCause, others: Sequence[Blame], clean_needed: int) -> bool:
         """Return whether the reproducer of `cause` has so many clean runs on tonight's commit, once
@@ -194,12 +215,30 @@ class Bisections:
             keep=partial(write_bisection, self._night.store, plan.name, cause, own),
         )
 
-    def _has_outlived(self, cause: KnownCause, blame: Blame) -> bool:
-        """Return whether `cause` has shown tonight without these hunks. Raises UserMistake."""
-        if blame.rewritten_by or cause.last_seen.night != self._night.path.name:
-            return False
-        repository = repository_of(cause, self._steps[cause.entry], self._night)
-        return is_gone(repository, blame, cause.last_seen.commit.id)
+    def _bugs_in_the_way(self, cause: KnownCause) -> list[Blame]:
+        """Return the other bugs that the commits of a bisection may have, and that are known not to
+        be behind `cause`. They could end its runs first, or show the same symptom.
+        """
+        recent = [
+            bug.blame
+            for bug in read_memory(self._night.store, self._plan.name).bugs
+            if bug.blame and bug.blame.hunks and bug.name != cause.bug
+            if bug.state != "fixed" or (bug.fixed and bug.fixed.night >= cause.first_seen.night)
+        ]
+        innocent = [
+            blame
+            for blame in recent
+            if blame.cure in cause.origin.not_cured_by or self._is_gone(cause, blame)
+        ]
+        return [*dict.fromkeys([*cause.origin.hidden_by, *innocent])]
+
+    def _is_gone(self, cause: KnownCause, blame: Blame) -> bool:
+        """Return whether `cause` has last shown without these hunks. Raises UserMistake."""
+        key = (blame, cause.last_seen.commit.id)
+        if key not in self._gone:
+            repository = repository_of(cause, self._steps[cause.entry], self._night)
+            self._gone[key] = not blame.rewritten_by and is_gone(repository, *key)
+        return self._gone[key]
 
     def _end_s(self, cause: KnownCause) -> float:
         return self.began_s + budget_s(self._plan, cause, self._steps[cause.entry])

@@ -2,7 +2,8 @@
 are one bug, and shrink, bisect and measure each bug once.
 
 The first symptom of a bug is shrunk and bisected. For each further one, a short test shows whether
-the same revert cures it. Only a symptom that it does not cure is shrunk and bisected too.
+the revert of a known bug cures it. Only a symptom that none cures is bisected too. Rare symptoms
+need many runs, so they come last, and are shrunk first, which makes most of them frequent.
 """
 
 from __future__ import annotations
@@ -27,8 +28,10 @@ from reprise.harness.records.night_memory import keep_reproducer, read_memory
 from reprise.harness.records.night_plan import NightPlan
 from reprise.reports.night_page import write_pages
 
-_OWN_STUDY: Final = ""
-"""Stands for a cause's own bisection, among the cures that were tried on it."""
+_RARE: Final = 1 / 10
+"""A symptom is rare if a smaller share of its entry's runs has shown it."""
+_FIRST_SHARE: Final = 1 / 3
+"""So much of the time that is left may go to the cures of one symptom, while others are waiting."""
 _STEP_WITH_RUNS_S: Final = 1.0
 """A shorter step has only read what earlier nights have found, so the pages can wait."""
 
@@ -55,11 +58,8 @@ def study_bugs(plan: NightPlan, night: NightFolder, bar: ProgressReporter, notic
         accept_causes(plan, number, night, bar)
 
 
-def may_cure(other: KnownCause, cause: KnownCause) -> bool:
-    """Return whether the hunks of `other` are worth a try on `cause`, before its own bisection."""
-    is_beside = cause.entry == other.entry and other.example.cause in cause.example.beside
-    is_alike = cause.bug == other.bug or cause.signature == other.signature
-    return is_beside or is_alike or cause.good_commit == other.good_commit
+def _is_rare(cause: KnownCause) -> bool:
+    return cause.search.hits <= _RARE * cause.search.runs
 
 
 class _Study:
@@ -70,6 +70,7 @@ class _Study:
     ) -> None:
         self._plan, self._night, self._bar, self._bisections = plan, night, bar, bisections
         self._tried: set[tuple[object, ...]] = set()
+        self._postponed: set[tuple[str, str]] = set()
         self._shrunk: Counter[str] = Counter()
 
     def trace_causes(self) -> None:
@@ -78,7 +79,7 @@ class _Study:
             memory = read_memory(self._night.store, self._plan.name)
             causes = sorted(filter(memory.fails_night, memory.causes), key=self._order)
             began_s = time.monotonic()
-            if not any(self._take_step(cause, causes) for cause in causes):
+            if not self._take_step(causes):
                 return
             if time.monotonic() - began_s > _STEP_WITH_RUNS_S:
                 write_pages(self._plan, self._night)
@@ -86,31 +87,55 @@ class _Study:
     def _order(self, cause: KnownCause) -> tuple[object, ...]:
         """Quick reproducers come first, and then the bisections that have had the fewest nights."""
         urgency = self._bisections.urgency(cause)
-        return urgency, not cause.origin.hidden_by, not cause.is_lead, order_of_study(cause)
+        is_later = (not cause.origin.hidden_by, _is_rare(cause), not cause.is_lead)
+        return urgency, is_later, order_of_study(cause)
 
-    def _take_step(self, cause: KnownCause, causes: Sequence[KnownCause]) -> bool:
-        """Return whether there was something left to try on `cause`."""
-        can_bisect = self._bisections.is_possible(cause)
-        if can_bisect and not cause.origin.blame:
-            cured = [
-                other for other in causes if other.origin.is_bisected and may_cure(other, cause)
-            ]
-            cured.sort(
-                key=lambda other: (other.bug != cause.bug, other.signature != cause.signature)
-            )
-            for other in cured:
-                cure = other.origin.blame.cure if other.origin.blame else ""
-                if cure and cure not in cause.origin.not_cured_by and self._is_new(cause, cure):
-                    self._bisections.try_cure(cause, other)
-                    return True
-        if not self._is_new(cause, _OWN_STUDY):
+    def _take_step(self, causes: Sequence[KnownCause]) -> bool:
+        """Return whether there was something left to try.
+
+        A further symptom is bisected last, since the bug that is found next may explain it.
+        """
+        for cause in causes:
+            if (cause.entry, cause.signature) in self._postponed:
+                continue
+            if self._try_cures(cause, causes, _FIRST_SHARE):
+                return True
+            if cause.is_lead and self._study(cause, causes):
+                return True
+        return any(
+            self._try_cures(cause, causes, 1) or self._study(cause, causes) for cause in causes
+        )
+
+    def _try_cures(self, cause: KnownCause, causes: Sequence[KnownCause], share: float) -> bool:
+        """Try the cures of the known bugs on `cause`, and return whether any was new to it."""
+        if cause.origin.blame or not self._bisections.is_possible(cause):
             return False
-        if cause.is_lead or (can_bisect and not cause.origin.blame):
+        likeliest = sorted(
+            causes, key=lambda other: (other.bug != cause.bug, other.signature != cause.signature)
+        )
+        others = self._bisections.possible_cures(cause, likeliest)
+        cures = frozenset(other.origin.blame.cure for other in others if other.origin.blame)
+        key = (cause.entry, cause.signature)
+        if cures <= {*cause.origin.not_cured_by}:
+            return False
+        if not self._is_new(cause, (cures, key in self._postponed)):
+            return False
+        if _is_rare(cause):
+            self._shrink(cause)
+        if not self._bisections.try_cures(cause, others, share):
+            self._postponed.add(key)
+        return True
+
+    def _study(self, cause: KnownCause, causes: Sequence[KnownCause]) -> bool:
+        """Shrink and bisect `cause`, and return whether that was still to do."""
+        if not self._is_new(cause, "bisection"):
+            return False
+        if cause.is_lead or (self._bisections.is_possible(cause) and not cause.origin.blame):
             self._shrink(cause)
         self._bisections.bisect(cause, causes)
         return True
 
-    def _is_new(self, cause: KnownCause, work: str) -> bool:
+    def _is_new(self, cause: KnownCause, work: object) -> bool:
         """Note that `cause` gets this `work`, and return whether that is the first time."""
         count = len(self._tried)
         self._tried.add((cause.entry, cause.signature, cause.origin.hidden_by, work))
@@ -118,7 +143,8 @@ class _Study:
 
     def _shrink(self, cause: KnownCause) -> None:
         is_new = cause.example.can_run and cause.example_night == self._night.path.name
-        if is_new and self._plan.shrink_s and self._shrunk[cause.entry] < SHRUNK_MAX:
+        has_time = self._plan.shrink_s and self._shrunk[cause.entry] < SHRUNK_MAX
+        if is_new and has_time and self._is_new(cause, "shrinking"):
             self._shrunk[cause.entry] += 1
             with self._bisections.paused():
                 shrink_cause(self._plan, cause, self._night, self._bar)
