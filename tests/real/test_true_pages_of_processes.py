@@ -13,6 +13,7 @@ from reprise.cluster.worlds.reference.local import process
 from reprise.commands.campaign.reference import real_worlds
 from reprise.commands.campaign.search.reference.bug_score import scenario_of
 from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.harness.scenario import After, ExactFault
 from reprise.harness.store import RunFolder, Store
 from reprise.reports.loading import read_run
 from reprise.reports.page import render
@@ -27,6 +28,20 @@ HALTING = ("B-S1", "HZ-1", "HZ-2", "HZ-2b")
 SEEDS = 60
 """Real processes do not repeat, so there are more seeds than any of these bugs needs."""
 STEP_US = 2_000_000
+
+
+def kill_after(f, nth, target, down_s):
+    value = {"duration_ns": int(down_s * 1e9)}
+    return ExactFault(f="kill", targets=[target], when=After(f=f, type="ok", nth=nth), value=value)
+
+
+AIMED = {
+    # Another leader proposes the cutover, and a node then replays it.
+    "HZ-4": [kill_after("rotate", 2, "leader", 2), kill_after("enable-raft", 1, "follower", 0.3)],
+    # Rotations are the last entries that the nodes replay.
+    "HZ-6": [kill_after("rotate", 8, "all", 0.3)],
+}
+"""Real elections take so long that random kills hardly ever come at these moments."""
 
 
 @pytest.fixture(autouse=True)
@@ -46,6 +61,8 @@ def failing_run(bug, folder, monkeypatch):
         record = folder / f"strikes-{seed}.jsonl"
         monkeypatch.setenv(bug_strikes.RECORD, str(record))
         scenario = replace(scenario_of(bug, bug.scenario, seed), world="local")
+        if faults := AIMED.get(bug.id):
+            scenario = replace(scenario, faults=faults, nemesis=["none"], time_limit_s=8.0)
         store = folder / f"store-{seed}"
         if run_seed(scenario, Store(store), "20260101T000000.000Z").valid is False:
             [results] = {path.resolve() for path in store.glob("*/*/results.json")}
