@@ -266,6 +266,23 @@ def test_closing_operations_earn_a_pass_after_any_listed_ones(workload: str, kep
     assert results.valid is True, results.evidence
 
 
+@pytest.mark.parametrize("workload", ["registry", "lifecycle"])
+def test_a_schedule_without_its_poison_halts_no_correct_cluster(workload: str) -> None:
+    """Shrinking turns the option off. A poison among the listed operations would stay, and its
+    correct halts would be a finding that no fix removes.
+    """
+    options = {"poison": "rollback"}
+    scenario = Scenario(
+        workload=workload, nodes=3, time_limit_s=1.0, nemesis=["none"], options=options
+    )
+    listed = scenario_of(schedule_of(make_plan(scenario, Tape(0)), simulate(scenario).history))
+    calm = msgspec.structs.replace(listed, options={**listed.options, "poison": "none"})
+
+    results = simulate(calm).results
+
+    assert results.valid is True, results.evidence
+
+
 @pytest.mark.parametrize("writer", COLLIDING)
 def test_closing_registrations_succeed_whatever_row_the_listed_ones_have_left(writer: str) -> None:
     """A high epoch, or a writer that collides, would make the leader refuse them all. If the listed

@@ -6,6 +6,7 @@ schedule. Runs nothing.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import takewhile
 from typing import Any
 
 import msgspec
@@ -31,6 +32,8 @@ _MS = 1_000_000
 
 _LAST_READ = {"registry": "read-rows"}
 """Workload with further operations after the final reads -> the last of these reads."""
+_FIRST_OF_POISON = {"lifecycle": "register"}
+"""The same for workloads whose reads are many: the first operation after them."""
 
 
 _OF_RANDOM_FAULTS = ("nemesis", "nemesis_interval_s", EXACT, CLOSING)
@@ -55,6 +58,8 @@ def schedule_of(plan: Plan, history: Sequence[Operation]) -> RecordedSchedule:
     last = client_invocations(history[healed:])
     if scenario.workload in _LAST_READ:
         last = _until(last, _LAST_READ[scenario.workload])
+    first_of_poison = _FIRST_OF_POISON.get(scenario.workload)
+    last = [*takewhile(lambda operation: operation.f != first_of_poison, last)]
     origin_ns = last[0].time_ns if last else 0
     steps = load_of(history, scenario.concurrency)
     steps += [step_of(operation, scenario.concurrency, origin_ns, last=True) for operation in last]
