@@ -73,9 +73,9 @@ def make(project: Path, words: str) -> Path:
     return project / re.findall(r"store/\S+\.html", done.output)[-1]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def made(tmp_path_factory) -> tuple[Path, dict[str, Path]]:
-    """A project with a store, and one page of each kind in it."""
+    """A project with a store, and one page of each kind in it. A test's commands change it."""
     project = tmp_path_factory.mktemp("pages") / "my project"
     project.mkdir()
     for name, text in FILES.items():
