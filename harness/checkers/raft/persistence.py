@@ -9,7 +9,7 @@ def lost_term(node: str, term: int, promised: int) -> str:
     """A node that has acted in the term `promised` now reports `term`."""
     if term >= promised:
         return ""
-    return f"{node} reports term {term} after term {promised}, which was durable"
+    return f"{node} reports term {term} after term {promised}, which it had to keep"
 
 
 def lost_vote(node: str, term: int, vote: str, promised: str) -> str:
@@ -24,7 +24,10 @@ def lost_entry(node: str, last: int, promised: int, when: str = "after the resta
     """The log of a node that has stored the committed entry `promised` now ends at `last`."""
     if last >= promised:
         return ""
-    return f"{node} had the committed entry {promised} on disk, but its log ends at {last} {when}"
+    return (
+        f"{node} had reported the committed entry {promised} as stored, "
+        f"but its log ends at {last} {when}"
+    )
 
 
 def replaced_entry(node: str, last_term: int, promised: int, term: int, when: str) -> str:
@@ -34,6 +37,6 @@ def replaced_entry(node: str, last_term: int, promised: int, term: int, when: st
     if last_term >= term:
         return ""
     return (
-        f"{node} had the committed entry {promised} of term {term} on disk, "
+        f"{node} had reported the committed entry {promised} of term {term} as stored, "
         f"but its log ends in term {last_term} {when}"
     )
