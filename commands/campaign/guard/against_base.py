@@ -43,7 +43,7 @@ from reprise.reports.bisection_text import runs_phrase
 
 _RUNS_OF_A_FIRST_LOOK: Final = 3
 """So many clean runs of the base are made before a failure is shrunk and its rate is measured."""
-_NO_TIME: Final = "the time to test the base has ended; give the plan's key bisect a longer time"
+_NO_TIME: Final = 'the time to test the base has ended; give the plan more, such as bisect = "20m"'
 
 
 class Judgement(NamedTuple):
@@ -82,6 +82,7 @@ class BaseJudge:
             order = self._order(cause)
         except (HarnessError, OSError) as error:
             return self._by_the_nights(cause, before, str(error).partition("\n")[0])
+        self._bar.say(f"{cause.bug} has shown; testing whether the base has it too")
         try:
             if before and (judgement := self._with_old_rate(order, cause, before)):
                 return judgement
@@ -91,6 +92,7 @@ class BaseJudge:
                 return Judgement("on the base", runs_phrase(on_base))
             if cause.example_night == self._night.path.name and self._plan.shrink_s:
                 shrink_cause(self._plan, cause, self._night, self._bar)
+            self._bar.say(f"{cause.bug}: comparing the change with the base, and then its hunks")
             judgement = self._bisect(self._order(cause))
             if judgement.state == "unknown" and (others := self._open_blames(cause)):
                 behind = self._bisect(replace(self._order(cause), without=others))
