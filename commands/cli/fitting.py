@@ -59,7 +59,7 @@ def fitted(blocks: Iterable[Block], most: int = FAILURE_LINES, more: str = "") -
             kept.add(index)
     lines = [line for index in sorted(kept) for line in narrow[index].lines]
     if len(lines) < total:
-        note = f"  left out:  {total - len(lines)} of {total} lines; see the report{more}"
+        note = f"  not shown: {total - len(lines)} of {total} lines; see the report{more}"
         lines.insert(len(lines) - lines[-1].startswith(_REPORT), note)
     return lines
 

@@ -70,7 +70,10 @@ class CauseStories:
                 story.append(self.line("and comes before", reduced.mended_at - 1))
         elif state.lost[0] == state.point - 1 and state.lost[0] in state.zeroed:
             kind = NOT_ATOMIC
-            advice = "no sync helps; let recovery drop an append that has zeros, by a checksum"
+            advice = (
+                "no sync helps; let recovery drop an append that has zeros, by a checksum, "
+                "or write a new file, sync it and rename it"
+            )
         elif state.part is not None and state.point - 1 == state.lost[0]:
             kind = NOT_ATOMIC
             advice = (

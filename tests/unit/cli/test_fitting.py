@@ -37,7 +37,7 @@ def test_the_least_needed_lines_are_left_out_and_counted():
         "INVALID",
         *["story"] * 20,
         "disk",
-        "  left out:  10 of 33 lines; see the report",
+        "  not shown: 10 of 33 lines; see the report",
         "  report:    here",
     ]
 
@@ -93,7 +93,7 @@ def test_the_findings_of_an_explored_server_fit(capsys):
     assert len(lines) <= FAILURE_LINES
     assert lines[-2:] == [
         "  ! and 8 more",
-        "  left out:  15 of 39 lines; see the report, or give --json",
+        "  not shown: 15 of 39 lines; see the report, or give --json",
     ]
 
 
