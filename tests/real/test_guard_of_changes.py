@@ -1,6 +1,7 @@
 """``reprise guard`` judges changes of a small server, whose nights have seen a bug come and go."""
 
 import json
+import shlex
 import shutil
 import subprocess
 import xml.etree.ElementTree as ET
@@ -85,6 +86,8 @@ def test_a_fixed_bug_that_is_back_is_named_with_its_hunk(checkout):
     [failed] = ET.parse(Path(result["folder"], "junit.xml")).findall(".//*[failure]")
     assert failed.get("name").startswith(checkout.name)
     assert (memory_of(checkout), checkout.git("status", "--porcelain")) == before
+    replay = [*COMMAND, *shlex.split(result["checks"][0]["command"])[1:]]
+    assert subprocess.run(replay, cwd=checkout.folder, check=False).returncode == 0
 
 
 def test_a_harmless_change_passes_although_the_base_has_a_bug(checkout):

@@ -66,18 +66,21 @@ class Reproducer(NamedTuple):
 
 def store_of_bug(store: Path, name: str) -> Path:
     """Return `store`, unless only the folder of a night that was sent here has the bug `name`."""
-    around = map(NightFolder, folders_around(Path.cwd()))
-    nights = [
-        night.path for night in around if all(map(os.path.isfile, (night.journal, night.results)))
-    ]
+    nights = [*filter(_is_night, folders_around(Path.cwd()))]
     for folder in [store, *nights] if nights else ():
         if any(name in bug.names for bug in _bugs_in(folder)):
             return folder
     return store
 
 
+def _is_night(folder: Path) -> bool:
+    """Runs and the store of a guard have a ``results.json`` too."""
+    night = NightFolder(folder)
+    return all(map(os.path.isfile, (night.journal, night.results)))
+
+
 def _bugs_in(store: Path) -> list[NamedBug]:
-    return _bugs_of_night(store) if NightFolder(store).results.is_file() else _bugs_of_store(store)
+    return _bugs_of_night(store) if _is_night(store) else _bugs_of_store(store)
 
 
 def bug_named(store: Path, name: str) -> NamedBug:
