@@ -48,10 +48,11 @@ def inflated(data: bytes) -> bytes:
 
 def data_text(data: bytes, size: int) -> str:
     """Return what can be read in `data`, the beginning of `size` bytes; a dot stands for the
-    rest.
+    rest. Compressed data is not shown, because no mask has seen the secrets in it.
     """
+    if inflated(data) != data:
+        return "compressed"
     is_cut = len(data) < size
-    data = inflated(data)
     if 2 * len(_BINARY.sub(b"", data)) > len(data):
         text = "·".join(part.decode() for part in _BINARY.split(data))
     else:  # single letters are mostly chance here

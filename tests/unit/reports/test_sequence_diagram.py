@@ -141,9 +141,9 @@ def test_a_damaged_recording_costs_only_the_diagram(tmp_path: Path) -> None:
     [
         (b"*2\r\n$3\r\nGET\r\n\x00\x01k", "*2 $3 GET ·k"),
         (bytes(30) + b"x\x01table\x02", "table"),
-        (b"\0\0\0\x20" + zlib.compress(b'{"type": "gossip"}'), '{"type": "gossip"}'),
+        (b"\0\0\0\x20" + zlib.compress(b'{"password": "swordfish"}'), "compressed"),
     ],
 )
 def test_what_can_be_read_of_data_is_shown(data: bytes, text: str) -> None:
-    """Text as it is, the words of binary data, and the content of compressed data."""
+    """Text as it is, and the words of binary data. No mask has seen into compressed data."""
     assert data_text(data, len(data)) == text
