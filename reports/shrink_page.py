@@ -5,6 +5,7 @@ It is made from the files in the folder ``shrunk``. A shrunk run is short enough
 completely; its charts are in the report of the run, which is linked.
 """
 
+import re
 from collections.abc import Sequence
 from itertools import takewhile, zip_longest
 from typing import Final, NamedTuple
@@ -113,7 +114,9 @@ def difference(failing: ReportData, passing: ReportData) -> Difference:
 
 
 def _is_same(first: RunEvent, second: RunEvent) -> bool:
-    return (first.who, first.text) == (second.who, second.text)
+    """A snapshot of another size says nothing, and would push the real difference off the page."""
+    one, other = (re.sub(r"[\d,]+ bytes", "", step.text) for step in (first, second))
+    return (first.who, one) == (second.who, other)
 
 
 def _steps(data: ReportData) -> list[RunEvent]:

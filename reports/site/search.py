@@ -53,10 +53,12 @@ def _values(row: IndexRow, name: str) -> set[str]:
 
 def _terms(query: str) -> list[str]:
     """Return the words of a query. A seed is one word with its number, and the path of a folder or
-    of its page stands for the name of the folder.
+    of its page stands for the name of the folder. A line of accepted causes stands for its
+    signature.
     """
     terms = []
-    for typed in re.findall(r"(?i)\bseed +\d+|\bnot valid\b|\S+", query):
+    words = query.partition("; after: ")[0]
+    for typed in re.findall(r"(?i)\bseed +\d+|\bnot valid\b|\S+", words):
         named = from_name_on(typed)
         term = "/".join(named.parts[:2]) if named else " ".join(typed.split())
         terms.append(term.casefold().strip(_PUNCTUATION))

@@ -133,6 +133,7 @@ def test_another_name_of_the_host_is_refused(client: FlaskClient) -> None:
         ({}, 1),
         ({"q": "HALTED replaying"}, 1),
         ({"q": "halted nowhere"}, 0),
+        ({"q": "halted; after: a partition"}, 1),
         ({"verdict": "invalid", "version": "1.2", "since": "2026-01-02", "until": "2026-01-02"}, 1),
         ({"since": "2026-01-03"}, 0),
         ({"workload": "set"}, 0),
