@@ -234,11 +234,13 @@ def test_the_next_night_goes_on_where_the_budget_has_ended(tmp_path):
     hold.unlink()
     for folder in (path for path in checkout.store.iterdir() if path.name != "memory"):
         shutil.rmtree(folder) if folder.is_dir() and not folder.is_symlink() else folder.unlink()
+    began_s = time.time()
 
     [second] = checkout.night(build=build)
 
     assert added_lines(second) == [REPLAYS[1]]
-    assert not Path(second["bisection"]["tested"][0]["log"]).exists(), "it was not run again"
+    log = Path(second["bisection"]["tested"][0]["log"])
+    assert log.stat().st_mtime < began_s, "the bad commit was not run again"
 
 
 @pytest.mark.long("variants")
