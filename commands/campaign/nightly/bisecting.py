@@ -88,7 +88,7 @@ class Bisections:
             with suppress(HarnessError, OSError):
                 setting_of(self._plan, self._steps[cause.entry], cause, self._run_of(cause))
                 self._has_setting[key] = True
-        return self._has_setting[key] and time.monotonic() < self._end_s(cause)
+        return self._has_setting[key] and time.monotonic() < self._end_s
 
     def bisect(self, cause: KnownCause, others: Sequence[KnownCause]) -> None:
         """Bisect `cause` or go on with that, and note its origin. Raises KeyboardInterrupt.
@@ -205,7 +205,7 @@ class Bisections:
             build=setting.build,
             with_overlay=setting.with_overlay,
             with_hunks=True,
-            end_s=self._end_s(cause),
+            end_s=self._end_s,
             jobs=os.cpu_count() or 1,
             reach=reach_from_environment(os.environ),
             say=ignore,
@@ -240,8 +240,9 @@ class Bisections:
             self._gone[key] = not blame.rewritten_by and is_gone(repository, *key)
         return self._gone[key]
 
-    def _end_s(self, cause: KnownCause) -> float:
-        return self.began_s + budget_s(self._plan, cause, self._steps[cause.entry])
+    @property
+    def _end_s(self) -> float:
+        return self.began_s + budget_s(self._plan)
 
     def _kept(self, cause: KnownCause) -> KeptBisection:
         return read_bisection(self._night.store, self._plan.name, cause)

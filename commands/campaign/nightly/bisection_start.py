@@ -24,8 +24,6 @@ from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.records.shrunk import smallest_run
 from reprise.harness.store import RunFolder
 
-QUICK_BUDGET_S: Final = 170.0
-"""The default for simulated failures of the reference cluster. With the cleanup it is 3 minutes."""
 BUDGET_S: Final = 20 * 60.0
 _ON_REQUEST: Final = f'the plan needs bisect = "{BUDGET_S / 60:g}m" for that'
 
@@ -38,11 +36,9 @@ class Setting(NamedTuple):
     with_overlay: bool
 
 
-def budget_s(plan: NightPlan, cause: KnownCause, step: PlanEntry) -> float:
-    """Return how long after its entries a night may still work on `cause`."""
-    if plan.bisect_s is not None:
-        return plan.bisect_s
-    return QUICK_BUDGET_S if is_quick(cause, step) else BUDGET_S
+def budget_s(plan: NightPlan) -> float:
+    """Return how long after its entries a night may still work on its bugs."""
+    return BUDGET_S if plan.bisect_s is None else plan.bisect_s
 
 
 def is_quick(cause: KnownCause, step: PlanEntry) -> bool:

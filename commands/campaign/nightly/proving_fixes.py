@@ -42,8 +42,8 @@ def prove_fixes(plan: NightPlan, night: NightFolder, bar: ProgressReporter, bega
             if cause.state == "open" and cause.has_changed and not cause.problem
             if cause.is_lead and cause.origin.blame
         ]
-        end_s = began_s + max((budget_s(plan, cause, step) for cause in causes), default=0) / 2
-        if step.scenarios and (left_s := end_s - time.monotonic()) > 0:
+        left_s = began_s + budget_s(plan) / 2 - time.monotonic()
+        if causes and step.scenarios and left_s > 0:
             bar.say(f"{step.name}: trying whether its bugs are fixed ({len(causes)})")
             run_reproducers(plan, number, night, causes, FIXES, notice=bar.say, time_s=left_s)
 
