@@ -39,7 +39,7 @@ def test_every_part_of_a_system_is_explained() -> None:
 
 def test_every_attribute_of_a_node_is_explained() -> None:
     """So are the methods."""
-    line = next(line for line in PAGE.splitlines() if " has `name`, `number`" in line)
+    line = next(line for line in PAGE.splitlines() if line.startswith("A node has `name`"))
     methods = {name for name in vars(Node) if not name.startswith("_") and name != "peers"}
 
     assert {"name", "number", "address", "port", "data", "folder", "version", "nodes", "peers"} == {
