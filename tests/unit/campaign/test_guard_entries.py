@@ -49,6 +49,7 @@ SHORT, DOUBTFUL = search("unknown", is_too_short=True), search("unknown")
 def test_an_unknown_entry_passes_only_if_each_of_its_searches_lacks_nothing_but_time(
     end, searches, state
 ):
+    """The words of its advice decide nothing."""
     outcome = EntryOutcome(state=end, wall_s=1.0, runs=tuple(searches))
 
     assert entry_check(STEP, outcome, has_causes=False).state == state

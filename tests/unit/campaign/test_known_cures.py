@@ -90,6 +90,7 @@ def test_a_symptom_goes_to_the_bug_whose_revert_cures_it(
 
 @pytest.mark.parametrize("runs_with", [of_b_behind_a, of_b_in_code_that_needs_a])
 def test_a_commit_is_judged_without_another_bug_unless_it_needs_its_lines(repository, runs_with):
+    """The first commit with a bug has none of the other."""
     before_b = git_text(repository, "rev-parse", "HEAD~2")
     test = without(changes_in(repository, "a"), made_up_test(repository, runs_with))
 
