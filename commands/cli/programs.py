@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -39,6 +39,7 @@ def run(
     accept: str | Path | None = None,
     accept_all: bool = False,
     must_reach: Mapping[str, Any] | None = None,
+    idle: Collection[str] = (),
     **settings: Any,
 ) -> Result:
     """Run a `workload` or a `scenario`, write the report, and return the `Result`.
@@ -52,8 +53,12 @@ def run(
     `nemesis`, `options`, `world` and so on. `store` is the results folder.
 
     `accept` is a file of causes that do not fail the run. `accept_all` adds the causes of this run
-    to that file. `must_reach` is for regression tests, and names the faults of the original
-    failure. A run that passes without reaching those faults is unknown.
+    to that file.
+
+    ``reprise shrink`` writes two further arguments into a regression test. `must_reach` names the
+    faults of the original failure, and a run that passes without reaching them is unknown. `idle`
+    lists the checkers that had nothing to judge in that failure, with their reasons. A run that has
+    read its data back, and is unknown only for these reasons, is valid.
 
     Raises a `HarnessError` if an argument is wrong, or if the system does not start.
     """
@@ -74,8 +79,8 @@ def run(
         raise UserMistake(f"accept: give the path of a file, not {type(accept).__name__}")
     file = Path(accept) if accept else None
     checked = with_accepted(checked_scenario(**given), file, accept_all=accept_all)
-    if must_reach:
-        return _reaching(must_reach, checked, partial(run, store=store, folder=folder))
+    if must_reach or idle:
+        return _reaching(must_reach or {}, idle, checked, partial(run, store=store, folder=folder))
     if runs_many_seeds(given):
         given |= {"store": store, "accept": accept, "accept_all": accept_all}
         return _of_many_seeds(_in_child("run", **given))
@@ -92,14 +97,21 @@ def run(
 
 
 def _reaching(
-    faults: Mapping[str, Any], checked: Scenario, run_once: Callable[..., Result]
+    faults: Mapping[str, Any],
+    idle: Collection[str],
+    checked: Scenario,
+    run_once: Callable[..., Result],
 ) -> Result:
     """Run `checked`; if it passes without a crash among `faults`, also its neighbouring crashes."""
+    from reprise.commands.campaign.judge.fixes import is_only_idle
+    from reprise.commands.campaign.judge.run_record import record_of
     from reprise.commands.campaign.repeating.neighbours import deciding_run
     from reprise.commands.campaign.shrink.reached_crashes import NOT_REACHED, lack_of_faults
 
     def attempt(scenario: Scenario, **_: bool) -> tuple[Result, Lack | None, Mapping[str, Any]]:
         result = run_once(scenario=dump_scenario(scenario))
+        if is_only_idle(record_of(open_run(result.folder).read_results()), idle):
+            result.data = {**result.data, "valid": True, "evidence": []}
         return result, lack_of_faults(result.valid, result.facts, faults), result.facts
 
     result, lack, _ = deciding_run(checked, faults, attempt)

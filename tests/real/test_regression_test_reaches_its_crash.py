@@ -66,3 +66,28 @@ def test_a_renamed_file_does_not_make_it_pass_but_a_fix_does(tmp_path, monkeypat
     edit(server, '"journal"', '"log"')
     edit(server, REFUSAL, "")
     regression_test(tmp_path / "mended")
+
+
+def test_a_failure_that_needs_no_operation_has_a_test_that_passes_after_its_fix(
+    tmp_path, monkeypatch
+):
+    """The checker of the set has nothing to judge then, so every run is unknown."""
+    folder = shutil.copytree(SOURCE, tmp_path / "project")
+    monkeypatch.chdir(folder)
+    server, marker = folder / "server.py", 'Path(folder, "busy").touch()\n'
+    edit(server, START, REFUSAL + marker + START)
+    without_load = SCENARIO.replace("= 1 }", "= 1, exact_operations = [] }")
+    killed = without_load.replace(
+        '"arm-disk n1 kill before fsync log 3", "await-crash"', '"kill n1"'
+    )
+    run = open_run(reprise.run(scenario=killed, store=tmp_path / "store").folder)
+    cause = causes_of(run.read_results())[0]
+    scenario = load_scenario(run.read_scenario(), known())
+    written = shutil.copy(write_test(run, scenario, cause, FailureRate(10, 10)), folder)
+    regression_test = runpy.run_path(written)["test_the_failure_is_gone"]
+
+    with pytest.raises(AssertionError, match="the log is in use"):
+        regression_test(tmp_path / "broken")
+
+    edit(server, REFUSAL, "")
+    regression_test(tmp_path / "mended")

@@ -7,6 +7,8 @@ it first. Each function returns what the repeat lacks as evidence, or None if it
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from reprise.commands.campaign.judge.goals import Fix
 from reprise.commands.campaign.judge.run_record import (
     SEED,
@@ -36,18 +38,20 @@ def lack_of_passed_run(passed: RunRecord, fix: Fix | None) -> Lack | None:
 
 
 def lack_of_unknown_run(unknown: RunRecord, fix: Fix | None) -> Lack | None:
-    """Judge a repeat that is unknown.
+    """Judge a repeat that is unknown."""
+    if fix and is_only_idle(unknown, reasons_for_unknown(fix.failed)):
+        return _lack_of_run_without_failure(unknown, fix)
+    return UNPROVEN
+
+
+def is_only_idle(repeat: RunRecord, reasons_of_failure: Collection[str]) -> bool:
+    """Return whether a `repeat` is unknown only for `reasons_for_unknown` that the failure had too.
 
     Shrinking removes the operations that a failure does not need, so the other checkers of its
-    reproducer may have nothing to judge, whatever the program does. A repeat counts if only those
-    checkers return unknown, and for the same reasons as in the run that failed.
+    reproducer may have nothing to judge, whatever the program does.
     """
-    is_plain = (unknown.kind, unknown.outcome) == (SEED, "unknown") and not unknown.blocks_pass
-    if not (fix and is_plain and unknown.undecided):
-        return UNPROVEN
-    if not {*unknown.undecided} <= {*reasons_for_unknown(fix.failed)}:
-        return UNPROVEN
-    return _lack_of_run_without_failure(unknown, fix)
+    is_plain = (repeat.kind, repeat.outcome) == (SEED, "unknown") and not repeat.blocks_pass
+    return is_plain and bool(repeat.undecided) and {*repeat.undecided} <= {*reasons_of_failure}
 
 
 def _lack_of_run_without_failure(repeat: RunRecord, fix: Fix) -> Lack | None:

@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 
+from reprise.commands.campaign.judge.run_record import reasons_for_unknown
 from reprise.commands.campaign.project.copies import relative_paths
 from reprise.commands.campaign.project.extensions import is_file as is_extension
 from reprise.commands.campaign.project.systems import is_file
@@ -22,6 +23,7 @@ from reprise.harness.records.project import Project, read_project
 from reprise.harness.records.shrunk import TEST_FILE, FailureRate
 from reprise.harness.scenario import Scenario, with_fault_names, workloads_in
 from reprise.harness.store import RunFolder, hide_from_pytest
+from reprise.workloads.exact import CLOSING, EXACT
 
 _TEST: Final = '''"""The smallest run of a failure, written by ``reprise shrink``.
 
@@ -40,14 +42,14 @@ SCENARIO = {scenario}
 
 # A seed that passes without these faults proves nothing.
 FAULTS = {faults}
-
+{idle}
 
 def test_the_failure_is_gone(tmp_path):
     """No seed is invalid, and not all are unknown."""
     passed = 0
     for seed in SEEDS:
         result = reprise.run(
-            scenario=SCENARIO, {folder}seed=seed, must_reach=FAULTS, store=tmp_path
+            scenario=SCENARIO, {folder}seed=seed, must_reach=FAULTS, {may_be_idle}store=tmp_path
         )
         findings = [f"{{found['checker']}}: {{found['what']}}" for found in result.findings]
         about = "\\n".join([*findings, f"seed {{seed}}{of}", f"run: {{result.folder}}"])
@@ -62,6 +64,12 @@ def test_the_failure_is_gone(tmp_path):
 _PROJECT: Final = """
 # The paths in the scenario are relative to this folder.
 PROJECT = reprise.find_project(__file__, {arguments})
+"""
+
+_IDLE: Final = """
+# These checkers had nothing to judge in the failure, so a seed can pass without them.
+IDLE = [
+{reasons}]
 """
 
 
@@ -83,7 +91,11 @@ def write_test(
     is_recorded = scenario.drawn.states is not None
     is_exact = bool(scenario.faults) and not is_recorded and run.results.exists()
     faults = faults_to_reach(run.read_results().facts) if is_exact else {}
+    idle = _idle_checkers(run, scenario)
+    lines = [f"    {reason!r},\n" for reason in idle]
     text = _TEST.format(
+        idle=_IDLE.format(reasons="".join(lines)) if idle else "",
+        may_be_idle="idle=IDLE, " if idle else "",
         faults=pformat(faults, sort_dicts=False),
         failure=_signature(cause, run),
         project=_PROJECT.format(arguments=given) if project else "",
@@ -99,6 +111,13 @@ def write_test(
     (file := run.path / TEST_FILE).write_text(text, encoding="utf-8")
     hide_from_pytest(run.path)
     return file
+
+
+def _idle_checkers(run: RunFolder, scenario: Scenario) -> list[str]:
+    """The reference cluster needs none, since its closing operations earn a pass."""
+    if EXACT not in scenario.options or CLOSING in scenario.options or not run.results.exists():
+        return []
+    return [*reasons_for_unknown(run.read_results())]
 
 
 def _from_its_repository(project: Project) -> Project:
