@@ -52,6 +52,7 @@ def chart_data(
         "end_us": max(1, end_ns // 1000),
         "nodes": list(dict.fromkeys([*nodes, *(log.node for log in context.logs)])),
         "operations": columns(all_rows, moments_us[0] if moments_us else 0),
+        "of_findings": [invocation for card in found for invocation in card.invocations],
         "replica_logs": replica_logs,
         "rates": rate_series(all_rows, end_ns // 1000),
         "bands": bands,

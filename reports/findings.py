@@ -184,6 +184,8 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     """What `lines` have no room for."""
     spans_us: list[tuple[int, int]] = []
     """From invocation to completion, for each operation in `lines`."""
+    invocations: list[tuple[int, int]] = []
+    """The process of each of these operations, and the microsecond at which it began."""
     sentences: list[str] = []
     crashes: str = ""
     """See `where_it_showed`."""
@@ -301,6 +303,7 @@ def _card(number: int, kind: FindingKind, context: FindingContext) -> Card:
             (operation.invoked.time_ns // 1000, operation.ended.time_ns // 1000)
             for operation in shown
         ],
+        invocations=[(invoked.process, invoked.time_ns // 1000) for invoked, _ in shown],
         rows=rows,
         rows_differing=int(found.get("rows_differing") or len(rows)),
         other_nodes=found.other_nodes,

@@ -84,7 +84,9 @@ function addPanels(stage, view, choice, { raw, operations, bands, counts }) {
   }
   const outcomes = outcomesLegend(operations);
   if (operations.count) {
-    panels.push(addPanel(stage, view, "Operations", outcomes.map(([colour, words]) => [colour, words]), operationsPanel(operations, raw.bands, counts)));
+    const legend = outcomes.map(([colour, words]) => [colour, words]);
+    if (raw.of_findings.length) legend.push(["invalid", "named by a finding", "▭"]);
+    panels.push(addPanel(stage, view, "Operations", legend, operationsPanel(operations, raw.bands, raw.of_findings, counts)));
     filterOperations(panels.at(-1), choice, operations, raw.operations);
   }
   if (raw.clocks.length) {

@@ -451,8 +451,11 @@ function operationWords(operations, row) {
 
 // ---- operations: one row per client thread, a box per operation -------------------------------------------------------
 
-function operationsPanel(operations, bands, drawn) {
+// `ofFindings` has the process and the start of each operation that a card names.
+function operationsPanel(operations, bands, ofFindings, drawn) {
   const ROW = 18;
+  const named = new Map();
+  for (const [process, start] of ofFindings) named.set(start, [...named.get(start) ?? [], process]);
   const all = threadRows(operations);
   const threads = all.slice(0, THREADS_MAX);
   drawn.threads = threads.length;
@@ -464,6 +467,7 @@ function operationsPanel(operations, bands, drawn) {
       drawWash(pen, bands);
       drawGrid(pen);
       drawn.boxes = 0;
+      const outlines = [];
       threads.forEach((thread, number) => {
         const y = number * ROW + 3;
         // The operation before the visible period may extend into it.
@@ -475,6 +479,9 @@ function operationsPanel(operations, bands, drawn) {
           const x = pen.x(operations.start[row]);
           const end = Math.max(x + 1.5, pen.x(operations.start[row] + operations.length[row]));
           const type = operations.type[row];
+          if (end >= GUTTER && named.get(operations.start[row])?.includes(operations.process[row])) {
+            outlines.push([x - 2, y - 2, end - x + 4, ROW - 1]);
+          }
           // Skip ok operations that would add less than a pixel.
           if (end < GUTTER || (type === 0 && end - covered < 0.8)) continue;
           covered = Math.max(covered, end);
@@ -499,6 +506,12 @@ function operationsPanel(operations, bands, drawn) {
           }
         }
       });
+      context.save();
+      context.strokeStyle = colour.invalid;
+      context.lineWidth = 2;
+      for (const outline of outlines) context.strokeRect(...outline);
+      context.restore();
+      drawn.outlines = outlines.length;
       drawLabels(pen, threads.map((thread, number) => ({ y: number * ROW + 10, text: thread.name })));
     },
     find(x, y, pen) {

@@ -295,3 +295,24 @@ def test_nonsense_in_the_address_does_no_harm(page: Page) -> None:
 
     assert texts(page, "#moment b") == ["0.4140 s"]
     assert page.evaluate("document.getElementById('filter-text').value") == "<img src=x>["
+
+
+def test_the_chart_outlines_the_operation_that_a_finding_names(require, tmp_path: Path) -> None:
+    """Another client has begun one at the same moment."""
+    run = stored_run(tmp_path)
+    history = [
+        Operation(time_ns=ms * MS, type=kind, process=process, f="write", value=["k1", process])
+        for kind, ms in (("invoke", 50), ("ok", 70))
+        for process in (0, 1)
+    ]
+    verdict = {"valid": False, "evidence": [{"what": "it was lost", "operations": [3]}]}
+    results = RunResult.from_json({**verdict, "checkers": {"set": verdict}})
+    data = msgspec.structs.replace(read_run(run), results=results, history=history)
+    run.report.write_text(render(data), encoding="utf-8")
+
+    with Browser(require("chromium", "draws the chart")) as browser:
+        page = browser.page(run.report)
+        page.evaluate("REPRISE.view.whole()")
+        page.settle()
+
+        assert page.evaluate("[REPRISE.boxes, REPRISE.outlines]") == [2, 1]
