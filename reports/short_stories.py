@@ -3,10 +3,15 @@ reduced. The report of the whole run links to them, and names the faults that ea
 """
 
 from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
 from typing import NamedTuple
 
+import msgspec
+
+from reprise.cluster.decoding import prepared
 from reprise.harness.records.explanation import read_explanation
-from reprise.harness.records.shrunk import SHRUNK
+from reprise.harness.records.shrunk import ABOUT_FILE, SHRUNK, Shrunk
 from reprise.harness.store import RunFolder
 
 
@@ -19,8 +24,16 @@ class ShortStory(NamedTuple):
 
 
 def short_stories(run: RunFolder) -> Iterator[ShortStory]:
-    """Yield one for each cause for which `run` was shrunk, the main cause first."""
+    """Yield one for each cause for which `run` has become smaller, the main cause first."""
     for folder in sorted(run.path.glob(f"{SHRUNK}*")):
-        if (report := RunFolder(folder).report).exists():
+        if (report := RunFolder(folder).report).exists() and not _is_as_large(folder):
             page = str(report.relative_to(run.path))
             yield ShortStory(page, folder.name == SHRUNK, read_explanation(folder).needed_faults)
+
+
+def _is_as_large(folder: Path) -> bool:
+    """Return whether shrinking has removed nothing, as when its budget was too short."""
+    with suppress(OSError, msgspec.MsgspecError):
+        shrunk = msgspec.json.decode((folder / ABOUT_FILE).read_bytes(), type=prepared(Shrunk))
+        return shrunk.before == shrunk.after and not shrunk.complete
+    return False

@@ -21,6 +21,7 @@ from reprise.harness.records.failure_cause import Cause, causes_of, followers_of
 from reprise.harness.store import NotARunFolder, RunFolder
 
 SHRUNK, TEST_FILE, _RATE_FILE = "shrunk", "test_shrunk.py", "rate.json"
+ABOUT_FILE = "shrink.json"
 
 
 class FailureRate(msgspec.Struct, frozen=True):
@@ -110,7 +111,7 @@ class ShrunkFiles:
         self.run = RunFolder(path)
         self.answers = path / "answers.txt"
         self.test = path / TEST_FILE
-        self.about = path / "shrink.json"
+        self.about = path / ABOUT_FILE
         self.page = path / "shrink.html"
         self.passing = path / "passing"
 

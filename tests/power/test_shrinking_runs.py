@@ -36,6 +36,7 @@ from reprise.harness.scenario import Scenario, load_scenario
 from reprise.harness.store import Store, open_run
 from reprise.reports import shrink_page
 from reprise.reports.loading import read_run
+from reprise.reports.short_stories import short_stories
 from reprise.reports.shrink_page import difference
 from reprise.workloads.catalogue import ON_REFERENCE
 from reprise.workloads.reference.registry import COLLIDING
@@ -158,6 +159,17 @@ def test_the_page_shows_steps_that_differ_and_links_to_the_other_runs(whole: Pat
     for target in ("../report.html", "passing/report.html", folder.test.name):
         assert f'href="{target}"' in page
         assert (folder.run.path / target).is_file()
+
+
+def test_a_run_that_has_not_become_smaller_is_not_called_shrunk(
+    whole: Path, tmp_path: Path
+) -> None:
+    """That happens if the budget ends before the first removal."""
+    before = ShrunkFolder(open_run(whole)).read().before
+    page_of_a_copy(whole, tmp_path / "copy", after=before, complete=False)
+
+    assert [*short_stories(open_run(whole))]
+    assert [*short_stories(open_run(tmp_path / "copy"))] == []
 
 
 def page_of_a_copy(whole: Path, copy: Path, **changes: Any) -> str:
