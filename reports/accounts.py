@@ -10,6 +10,7 @@ from typing import Any, Final
 from reprise.harness.records.cause_groups import signature_of
 from reprise.reports.wording import counted
 
+_OPTION: Final = "--budget {}"
 _WHY: Final = {
     "trial": "{outcome} in a trial of {what}",
     "replaced": "unknown ({checker}), and tried again",
@@ -63,22 +64,26 @@ def group_phrase(group: Mapping[str, Any]) -> str:
     return _WHY[group["why"]].format(outcome=group["outcome"], checker=checker, what=what)
 
 
-def thin_phrase(thin: Mapping[str, Any]) -> str:
+def thin_phrase(thin: Mapping[str, Any], how: str = _OPTION) -> str:
     """Return `lack_phrase` with its label."""
-    return f"thin: {lack_phrase(thin)}" if thin else ""
+    return f"thin: {lack_phrase(thin, how)}" if thin else ""
 
 
-def lack_phrase(thin: Mapping[str, Any]) -> str:
-    """Return what a thin search lacks, and the budget that would do; ``""`` for any other."""
+def lack_phrase(thin: Mapping[str, Any], how: str = _OPTION) -> str:
+    """Return what a thin search lacks, and the budget that would do; ``""`` for any other.
+
+    `how` is the way in which the reader gives a budget.
+    """
     if not thin:
         return ""
+    advice = f"({how.format(thin['budget'])} should do)"
     if untried := thin.get("untried"):
         left = counted(len(untried), "fault")
-        return f"{left} of the list still to try (--budget {thin['budget']} should do)"
+        return f"{left} of the list still to try {advice}"
     if not thin["missing"]:
-        return f"crash states still to try (--budget {thin['budget']} should do)"
+        return f"crash states still to try {advice}"
     missing = " or ".join(_FAULTS.get(name, name) for name in thin["missing"])
-    return f"no {missing} yet (--budget {thin['budget']} should do)"
+    return f"no {missing} yet {advice}"
 
 
 def happened_phrase(happened: Mapping[str, int]) -> str:

@@ -271,5 +271,6 @@ def outcome_phrase(step: PlanEntry, outcome: EntryOutcome | None) -> str:
 def account_of(run: RunLine) -> str:
     """Return the end of a sentence about a search that is thin or had more runs than seeds."""
     states = states_phrase(Summary(crash_states=run.crash_states))
-    parts = [thin_phrase(run.thin), states, runs_phrase(run.runs) if run.set_aside else ""]
+    thin = thin_phrase(run.thin, 'budget = "{}"')
+    parts = [thin, states, runs_phrase(run.runs) if run.set_aside else ""]
     return "".join(f"; {part}" for part in parts if part)

@@ -45,7 +45,8 @@ def title_of(seen: SeenCause) -> str:
         text = f"A node fails: {seen.cause.message}"
     elif seen.what and seen.world:
         text = seen.what.partition(": ")[0]
-        if len(text.split()) > TITLE_WORDS_MAX:  # the end of a finding often has its point
+        # The end of a long finding often has its point, and a single word is only a rule's name.
+        if not 1 < len(text.split()) <= TITLE_WORDS_MAX:
             text = seen.signature
     else:
         text = seen.what or seen.signature

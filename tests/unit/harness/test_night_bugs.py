@@ -295,6 +295,7 @@ def test_no_name_is_given_twice():
             SeenCause(cause=cause("torn"), world="sim", what="a b c d e f g h i j, k"),
             "Set: torn",
         ),
+        (SeenCause(cause=cause("torn"), world="sim", what="torn: n1 has half of 7"), "Set: torn"),
         (SeenCause(cause=cause("x"), what="a b c d e f g h i j, k"), "A b c d e f g h i j…"),
         (SeenCause(cause=cause("torn")), "set: torn"),
     ],

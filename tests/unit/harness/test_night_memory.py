@@ -296,6 +296,7 @@ def test_the_headline_of_a_night_names_a_thin_search(tmp_path, thin):
     write_pages(PLAN, night)
 
     assert ("The search of “db” was thin" in night.index.read_text()) == bool(thin)
+    assert ('(budget = "2m" should do)' in night.summary.read_text()) == bool(thin)
 
 
 @pytest.mark.parametrize(
