@@ -70,6 +70,8 @@ class BaseJudge:
         self._plan, self._night, self._change, self._past = plan, night, change, past
         self._bisections, self._bar = bisections, bar
         self._found: list[Bisection] = []
+        self.on_the_base: set[str] = set()
+        """The names of the bugs that the base was found to have, also if they count as fixed."""
         self.end_s = float("inf")
 
     def judge(self, cause: KnownCause, before: KnownCause | None) -> Judgement:
@@ -177,7 +179,11 @@ class BaseJudge:
         return Judgement("unknown", f"it cannot be tested on the base: {why}")
 
     def _open_blames(self, cause: KnownCause) -> Sequence[Blame]:
-        others = (bug for bug in self._past.bugs if bug.state != "fixed" and bug.name != cause.bug)
+        others = (
+            bug
+            for bug in self._past.bugs
+            if bug.name != cause.bug and (bug.state != "fixed" or bug.name in self.on_the_base)
+        )
         return [bug.blame for bug in others if bug.blame and bug.blame.hunks]
 
     def _order(self, cause: KnownCause) -> BisectionOrder:

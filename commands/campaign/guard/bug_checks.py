@@ -138,6 +138,8 @@ class BugChecks:
     def _note(self, cause: KnownCause, judgement: Judgement) -> None:
         if judgement.state == "new" and not self.has_failed:
             self._judge.end_s = time.monotonic() + _AFTER_A_FAILURE_S
+        if judgement.state == "on the base":
+            self._judge.on_the_base.add(cause.bug)
         self._judged[_key(cause)] = judgement
 
     def _urgency(self, cause: KnownCause) -> tuple[bool, bool, bool]:
