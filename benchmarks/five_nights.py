@@ -9,8 +9,9 @@ five_nights.toml has three mistakes for each program, and harmless changes. Afte
   commit, and no open bug that has another commit or none.
 * It is *fixed in time* if the night of its fix, or the next, calls its bug fixed with all symptoms.
 * A night *blames wrongly* if a bug that it has seen has a commit whose mistake is not there.
-* The guard must exit with 1 within two minutes for each mistake that is made again, and with 0 for
-  each harmless change on a base that has the first mistake.
+* The guard must exit with 0 for each harmless change after the fourth night, whose commit has an
+  open bug. After the last night, it must exit with 1 within two minutes for each mistake that is
+  made again.
 
 FOLDER keeps the repository and the nights of each program.
 """
@@ -31,12 +32,12 @@ CHANGES = tomllib.loads((ROOT / "benchmarks/five_nights.toml").read_text())
 STORE = "examples/raft_store"
 ENTRY = '[[entries]]\nname = "{name}"\nsearch = {search}\nbudget = "{budget}"\n'
 PLANS = {
-    "cluster": 'name = "night"\nshrink = "15s"\n'
+    "cluster": 'name = "night"\nshrink = "15s"\nbisect = "7m"\n'
     + "".join(
         ENTRY.format(name=name, search=f'"{name}"', budget="15s")
         for name in ("registry", "lifecycle", "register")
     ),
-    "store": 'name = "night"\nshrink = "30s"\nbisect = "5m"\n'
+    "store": 'name = "night"\nshrink = "30s"\nbisect = "7m"\n'
     + ENTRY.format(name="store", search="true", budget="70s")
     + f'worlds = ["sim"]\nscenario = {{ system = "./{STORE}/system.py" }}\n',
 }
@@ -49,6 +50,7 @@ STORY = (
 )
 """What happens to which mistake before each night."""
 GUARD_S = 120
+NIGHTS_BEFORE_HARMLESS_CHANGES = 4
 Change = dict[str, Any]
 
 
@@ -125,7 +127,10 @@ def is_fixed(results: dict[str, Any], commit: str) -> bool:
 
 
 def live_through_nights(
-    repository: Repository, mistakes: list[Change], harmless: list[Change]
+    repository: Repository,
+    mistakes: list[Change],
+    harmless: list[Change],
+    pull_requests: list[Change],
 ) -> None:
     """Play `STORY`, and print its score."""
     if repository.night()["bugs"]:
@@ -155,6 +160,9 @@ def live_through_nights(
                 miscounted.add(number)
         guilty = ("", *present.values())
         wrong_blames += any(bug["name"] in seen and blamed(bug) not in guilty for bug in failing)
+        if len(nights) == NIGHTS_BEFORE_HARMLESS_CHANGES:
+            for change in pull_requests:
+                try_guard(repository, change["subject"], change["edits"], 0)
     if any(bug["fails_night"] for bug in nights[-1]["bugs"]):
         nights.append(repository.night())
     for number, mistake in enumerate(mistakes):
@@ -168,25 +176,15 @@ def live_through_nights(
     print(f"{repository.program}: {wrong_blames} nights have blamed wrongly", flush=True)
 
 
-def try_guard(repository: Repository, mistakes: list[Change], harmless: list[Change]) -> None:
-    """Print what the guard says to each mistake that returns, and to the harmless changes."""
-
-    def guard(subject: str, edits: list[Change], expected: int) -> None:
-        base = repository.git("rev-parse", "HEAD")
-        repository.commit(subject, edits)
-        code, took_s = repository.reprise("guard", "plan.toml", "--base", base)
-        is_right = code == expected and (not expected or took_s <= GUARD_S)
-        print(
-            f"guard {'right' if is_right else 'WRONG'}: {code} in {took_s:.0f} s; {subject}",
-            flush=True,
-        )
-        repository.git("reset", "-q", "--hard", base)
-
-    for mistake in mistakes:
-        guard(mistake["subject"], undone(mistake["fix"]), 1)
-    repository.commit(mistakes[0]["subject"], undone(mistakes[0]["fix"]))
-    for change in harmless:
-        guard(change["subject"], change["edits"], 0)
+def try_guard(repository: Repository, subject: str, edits: list[Change], expected: int) -> None:
+    """Print whether the guard gives a change the `expected` exit code, and drop that change."""
+    base = repository.git("rev-parse", "HEAD")
+    repository.commit(subject, edits)
+    code, took_s = repository.reprise("guard", "plan.toml", "--base", base)
+    is_right = code == expected and (not expected or took_s <= GUARD_S)
+    verdict = "right" if is_right else "WRONG"
+    print(f"guard {verdict}: {code} in {took_s:.0f} s; {subject}", flush=True)
+    repository.git("reset", "-q", "--hard", base)
 
 
 def main() -> None:
@@ -199,9 +197,10 @@ def main() -> None:
     given.folder.mkdir(parents=True, exist_ok=True)
     for program in given.only.split(","):
         changes, repository = CHANGES[program], Repository(given.folder.resolve(), program)
-        live_through_nights(repository, changes["mistakes"], changes["harmless"])
-        if not given.no_guard:
-            try_guard(repository, changes["mistakes"], changes["pull_requests"])
+        pull_requests = [] if given.no_guard else changes["pull_requests"]
+        live_through_nights(repository, changes["mistakes"], changes["harmless"], pull_requests)
+        for mistake in [] if given.no_guard else changes["mistakes"]:
+            try_guard(repository, mistake["subject"], undone(mistake["fix"]), 1)
 
 
 if __name__ == "__main__":
