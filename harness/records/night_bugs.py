@@ -211,8 +211,13 @@ def _have_one_cure(one: KnownCause, other: KnownCause) -> bool:
 
 
 def _share_a_run(one: KnownCause, other: KnownCause) -> bool:
-    """A frequent old bug shows in the runs of every new one, so they must have come together."""
-    came_together = (one.entry, one.first_seen.night) == (other.entry, other.first_seen.night)
+    """A frequent old bug shows in the runs of every new one, so they must have come together.
+
+    A symptom that has outlived the fix of its bug comes anew in that night.
+    """
+    is_one_night = one.first_seen.night == other.first_seen.night
+    are_new = one.state == other.state == "new"
+    came_together = one.entry == other.entry and (is_one_night or are_new)
     are_alike = one.state == other.state or {one.state, other.state} <= {*FAILING}
     if not (came_together and are_alike) or (one.bug and other.bug):
         return False

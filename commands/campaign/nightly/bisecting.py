@@ -147,7 +147,7 @@ class Bisections:
         self._bar.say(f"{cause.entry}: trying the cure of {names} on {printable(cause.signature)}")
         try:
             order, now_s = self.order_for(cause, own), time.monotonic()
-            order = replace(order, end_s=now_s + share * (order.end_s - now_s))
+            order = replace(order, end_s=min(order.end_s, now_s + share * budget_s(self._plan)))
             tried = try_known_cures(order, commit, [*known])
         except OutOfTime:
             return False

@@ -31,7 +31,7 @@ from reprise.harness.records.night_plan import NightPlan
 
 
 def prove_fixes(plan: NightPlan, night: NightFolder, bar: ProgressReporter, began_s: float) -> None:
-    """Give more runs to the bugs whose guilty commit is known, and that may have been fixed.
+    """Give more runs to the bugs that may have been fixed, if a commit has brought them.
 
     The share of its entry is too short for a rare one. Half of the time is left for bisecting.
     """
@@ -40,7 +40,7 @@ def prove_fixes(plan: NightPlan, night: NightFolder, bar: ProgressReporter, bega
             cause
             for cause in causes_of_step(step.name, night.step(number))
             if cause.state == "open" and cause.has_changed and not cause.problem
-            if cause.is_lead and cause.origin.blame
+            if cause.is_lead and (cause.origin.blame or cause.good_commit)
         ]
         left_s = began_s + budget_s(plan) / 2 - time.monotonic()
         if causes and step.scenarios and left_s > 0:

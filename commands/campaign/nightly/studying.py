@@ -30,8 +30,10 @@ from reprise.reports.night_page import write_pages
 
 _RARE: Final = 1 / 10
 """A symptom is rare if a smaller share of its entry's runs has shown it."""
-_FIRST_SHARE: Final = 1 / 3
-"""So much of the time that is left may go to the cures of one symptom, while others are waiting."""
+_FIRST_SHARE: Final = 1 / 4
+"""So much of the whole time may go to the cures of one symptom, while others are waiting. A share
+of what is left would soon be too short for any.
+"""
 _STEP_WITH_RUNS_S: Final = 1.0
 """A shorter step has only read what earlier nights have found, so the pages can wait."""
 

@@ -172,6 +172,15 @@ def test_a_symptom_that_outlives_the_fix_becomes_a_bug_of_its_own(nights_later):
     assert night("mended", "two:stale") == ["fixed one:lost", "open two:stale"]
 
 
+def test_a_symptom_that_outlives_the_fix_joins_a_new_one_in_its_run():
+    """Both are of the bug that the fixed one has hidden, so it is bisected only once."""
+    night = one_bug_in_two_entries()
+
+    bugs = night("mended", "two:stale two:torn", clean=["one:lost"])
+
+    assert bugs == ["fixed one:lost", "new two:stale two:torn"]
+
+
 def test_a_symptom_that_stays_without_its_guilty_hunks_is_a_new_bug():
     """The old bug ends with its other symptoms, and the reverted commit is not blamed."""
     night = one_bug_in_two_entries()

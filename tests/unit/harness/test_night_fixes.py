@@ -17,6 +17,7 @@ from reprise.harness.scenario import Scenario
         ({}, "guilty", 100.0, True),
         ({}, "guilty", 0.0, False),
         ({}, None, 100.0, False),
+        ({"good_commit": "earlier"}, None, 100.0, True),
         ({"has_changed": False}, "guilty", 100.0, False),
         ({"is_lead": False}, "guilty", 100.0, False),
         ({"state": "fixed"}, "guilty", 100.0, False),
@@ -28,6 +29,7 @@ def test_an_open_cause_with_a_commit_gets_half_of_the_time_once_the_program_has_
 ):
     """A cause that was seen tonight has not changed."""
     usual = {"state": "open", "has_changed": True, "problem": "", "is_lead": True}
+    usual |= {"good_commit": ""}
     origin, times_s = Origin(blame=commit and Blame(commit=commit)), []
     cause = SimpleNamespace(**usual | changes, origin=origin)
     monkeypatch.setattr(proving_fixes, "causes_of_step", lambda *_: [cause])
