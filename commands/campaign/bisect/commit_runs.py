@@ -35,6 +35,7 @@ from reprise.commands.campaign.project.systems import load_system
 from reprise.commands.campaign.repeating.exact_repeats import (
     likeliest_to_fail,
     results_of_reproducer,
+    stored_scenario,
 )
 from reprise.commands.campaign.repeating.interface import RepeatJob
 from reprise.commands.campaign.repeating.neighbours import DecidingRun, deciding_run
@@ -56,6 +57,7 @@ from reprise.harness.records.fix_evidence import (
     Lack,
 )
 from reprise.harness.records.project import Project
+from reprise.harness.records.shrunk import smallest_run
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import open_run
@@ -232,9 +234,13 @@ def _repeats(request: SystemCommitRequest, failed: RunResult, folder: Path) -> G
     )
     scenario = likeliest_to_fail(job, request.cause)
     job.prepare(scenario)
-    # The run's own seed was chosen because it fails, so it would make the rate look too high.
-    seeds = range(scenario.seed + 1 + request.earlier.total, scenario.seed + _SEEDS_MAX)
+    seeds = range(scenario.seed + 1, scenario.seed + _SEEDS_MAX)
     seeded = [msgspec.structs.replace(scenario, seed=seed) for seed in seeds]
+    # In simulation, the very run that has failed shows a bad commit at once. But it was chosen
+    # because it fails, so it would make a rate look too high.
+    if scenario.simulated and request.clean_needed is not None:
+        seeded.insert(0, stored_scenario(job, smallest_run(run, request.cause)))
+    del seeded[: request.earlier.total]
     if scenario.simulated:
         with closing(Threads(request.jobs)) as executor:
             yield from executor.map(partial(try_seed, _simulate, request.cause, failed), seeded)

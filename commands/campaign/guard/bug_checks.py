@@ -5,6 +5,7 @@ into one `Check` for each bug.
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -54,8 +55,14 @@ class BugChecks:
             for cause in filter(memory.fails_night, memory.causes)
             if cause.last_seen.night == self._night.path.name and _key(cause) not in self._judged
         ]
-        for cause in sorted(seen, key=self._urgency):
-            judgement = self._that_of_its_bug(cause, memory) or self._judge_one(cause)
+        variants = {_key(cause): self._open_originals(cause, seen) for cause in seen}
+        seen.sort(key=lambda cause: (bool(variants[_key(cause)]), self._urgency(cause)))
+        for cause in seen:
+            judgement = (
+                self._that_of_its_bug(cause, memory)
+                or self._that_of_originals(variants[_key(cause)])
+                or self._judge_one(cause)
+            )
             if judgement.state == "on the base" and self._was(cause) == "fixed" and is_plan_changed:
                 words = "the base shows it too, but the change of the plan may have brought it back"
                 judgement = Judgement("unknown", words)
@@ -121,7 +128,7 @@ class BugChecks:
         )
 
     def _judge_one(self, cause: KnownCause) -> Judgement:
-        judgement = self._judge.judge(cause, self._before.get(_key(cause)))
+        judgement = self._judge.judge(cause, self._known_as(cause))
         if judgement.state == "unknown" and time.monotonic() >= self._judge.end_s:
             return Judgement("not tested", "it shows too, and was not tested on the base")
         return judgement
@@ -133,6 +140,18 @@ class BugChecks:
                 are_open = {self._was(cause), self._was(other)} <= {*FAILING}
                 if judgement.state == "new" or (judgement.state == "on the base" and are_open):
                     return judgement
+        return None
+
+    def _open_originals(self, cause: KnownCause, seen: Sequence[KnownCause]) -> list[KnownCause]:
+        """Return the open causes of which a `cause` that no night knows may be a variant."""
+        if self._was(cause):
+            return []
+        return [other for other in seen if self._was(other) in FAILING and is_variant(cause, other)]
+
+    def _that_of_originals(self, originals: Sequence[KnownCause]) -> Judgement | None:
+        judgements = (self._judged[_key(other)] for other in originals)
+        if any(judgement.state == "on the base" for judgement in judgements):
+            return Judgement("on the base", "its run has an open bug that breaks the same check")
         return None
 
     def _note(self, cause: KnownCause, judgement: Judgement) -> None:
@@ -148,11 +167,34 @@ class BugChecks:
         return was in FAILING, was != "fixed", not cause.is_lead
 
     def _was(self, cause: KnownCause) -> str:
-        before = self._before.get(_key(cause))
+        before = self._known_as(cause)
         return before.state if before else ""
+
+    def _known_as(self, cause: KnownCause) -> KnownCause | None:
+        """Return what the nights know of `cause`.
+
+        A bug that is back shows only some of its symptoms in a night. The others still count as
+        fixed, so its lead speaks for them.
+        """
+        before = self._before.get(_key(cause))
+        if before is None or before.state != "fixed":
+            return before
+        leads = (other for other in self._past.causes if other.bug == before.bug and other.is_lead)
+        return next((lead for lead in leads if lead.state in FAILING), before)
 
     def _memory(self) -> CauseMemory:
         return read_memory(self._night.store, self._plan.name)
+
+
+def is_variant(cause: KnownCause, other: KnownCause) -> bool:
+    """Return whether one checker has found both in one run.
+
+    One lost write makes a dozen kinds of anomaly, each too rare to be measured on the base. So a
+    run that an open bug has broken says nothing more about the change, as far as that checker goes.
+    """
+    first, second = cause.example.cause, other.example.cause
+    is_one_run = cause.entry == other.entry and second in cause.example.beside
+    return is_one_run and first.checker == second.checker
 
 
 def _key(cause: KnownCause) -> tuple[str, str]:
