@@ -8,7 +8,6 @@ O_DSYNC. If the call cannot be read, the whole file counts as synced.
 from __future__ import annotations
 
 import platform
-import signal
 import threading
 import time
 from contextlib import suppress
@@ -23,8 +22,6 @@ _MSYNC, _WRITES = {
 """Numbers of msync, and of write, pwrite64, writev, pwritev and pwritev2."""
 _FSYNCS = {"x86_64": ("74", "75"), "aarch64": ("82", "83")}.get(platform.machine(), ())
 _ATTEMPTS = 200
-_EXITING = 4
-"""PF_EXITING, among the flags of a thread."""
 _RETRY_S = 0.0002
 _MEMORY_TIMEOUT_S = 0.5
 
@@ -95,22 +92,3 @@ def mapped_span(maps: str, inode: int, addresses: Span) -> Span | None:
             shift = int(offset, 16) - start
             spans.append((first + shift, end + shift))
     return (min(spans)[0], max(end for _, end in spans)) if spans else None
-
-
-def is_killed(thread: int) -> bool:
-    """Return whether SIGKILL is pending for `thread`; False if it cannot be seen."""
-    try:
-        status = Path(f"/proc/{thread}/status").read_text(encoding="ascii", errors="replace")
-    except OSError:
-        return False
-    pending = status.partition("\nSigPnd:")[2].split()[0]
-    return bool(int(pending, 16) >> (signal.SIGKILL - 1) & 1)
-
-
-def is_over(thread: int) -> bool:
-    """Return whether `thread` has ended, or is being killed."""
-    try:
-        status = Path(f"/proc/{thread}/stat").read_bytes().rpartition(b")")[2].split()
-    except OSError:
-        return True
-    return status[0] in b"ZX" or bool(int(status[6]) & _EXITING) or is_killed(thread)

@@ -14,7 +14,8 @@ import threading
 import time
 from collections.abc import Callable
 
-from reprise.cluster.worlds.disks.mounted.caller import is_in_fsync, is_over
+from reprise.cluster.worlds.disks.mounted.caller import is_in_fsync
+from reprise.cluster.worlds.linux.dying import is_over
 
 _SEIZE, _INTERRUPT = 0x4206, 0x4207
 _CHECK_S = 0.005

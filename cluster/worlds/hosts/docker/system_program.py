@@ -21,6 +21,7 @@ from reprise.cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
 from reprise.cluster.worlds.hosts.docker.waits import DAEMON_S
 from reprise.cluster.worlds.hosts.namespaces.process import members_of, process_space
 from reprise.cluster.worlds.linux import linux_calls
+from reprise.cluster.worlds.linux.dying import is_process_over
 
 if TYPE_CHECKING:
     from docker.models.containers import Container
@@ -112,8 +113,12 @@ class ContainerProgram(FollowedProgram):
         self._send(self.pid, signal.SIGKILL)
 
     def has_ended(self) -> bool:
-        """Return whether its first process is gone, which the daemon tells only later."""
-        return not self.space or process_space(self.pid) != self.space
+        """Return whether its first process is gone or exiting, which the daemon tells only later.
+
+        An exiting one waits for all others in its container, but its exit code is already set.
+        """
+        is_gone = not self.space or process_space(self.pid) != self.space
+        return is_gone or (not self._killed and is_process_over(self.pid))
 
     def signal_command(self, number: int) -> None:
         """Send a signal to the first process alone."""
