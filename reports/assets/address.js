@@ -44,11 +44,11 @@ class Address {
     history.replaceState({}, "", location.hash || this.written ? this.hash() : location.href);
     if (!scrolls) return;
     this.view.redraw();
-    goTo(document.getElementById(this.anchor), "instant");
+    goTo(document.getElementById(this.anchor));
     const { line } = this.choice.moment ?? {};
     if (line && this.anchor === line.anchor) {
       line.element.closest("details")?.setAttribute("open", "");
-      line.element.scrollIntoView({ block: "nearest", behavior: "instant" });
+      line.element.scrollIntoView({ block: "nearest" });
     }
   }
 

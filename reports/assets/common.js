@@ -17,13 +17,13 @@ async function copyCommand(button) {
 for (const button of document.querySelectorAll(".copy")) button.addEventListener("click", () => copyCommand(button));
 
 // Open the folds around a part, scroll to it, and let the keyboard go on from there.
-function goTo(part, behavior = "auto") {
+function goTo(part) {
   if (!part) return;
   for (let fold = part.closest("details"); fold; fold = fold.parentElement.closest("details")) fold.open = true;
   const focused = part.querySelector("#stage") ?? part;
   if (!focused.hasAttribute("tabindex")) focused.tabIndex = -1;
   focused.focus({ preventScroll: true });
-  part.scrollIntoView({ behavior });
+  part.scrollIntoView();
 }
 
 // A browser opens the folds around the target of a link, but not a target that is a fold.

@@ -44,7 +44,7 @@ class LineList {
 
   select(line) {
     this.choice.select(momentOfLine(line));
-    line.element.scrollIntoView({ block: "nearest", behavior: "instant" });
+    line.element.scrollIntoView({ block: "nearest" });
   }
 
   // Mark the line of the moment, or else the last one before it.

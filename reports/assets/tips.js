@@ -42,7 +42,7 @@ function nextOperation(operations, moment, step) {
 function connectTips(stage, panels, choice, operations) {
   const show = ({ words, panel, y }) => {
     const top = () => panel.canvas.getBoundingClientRect().top + y;
-    if (top() < innerHeight / 6 || top() > innerHeight * 2 / 3) scrollBy({ top: top() - innerHeight / 2, behavior: "instant" });
+    if (top() < innerHeight / 6 || top() > innerHeight * 2 / 3) scrollBy({ top: top() - innerHeight / 2 });
     showTip(words, panel.canvas.getBoundingClientRect().left + panel.pen().x(choice.moment.at), top());
   };
   const selectOperation = (step) => {

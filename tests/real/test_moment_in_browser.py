@@ -63,7 +63,6 @@ def page(tab: Page) -> Iterator[Page]:
 
 
 def follow(page: Page, fragment: str) -> None:
-    page.evaluate("document.documentElement.style.scrollBehavior = 'auto'")
     page.evaluate(
         f"new Promise((done) => {{ onhashchange = () => done(); location.hash = {fragment!r}; }})"
     )
