@@ -204,3 +204,29 @@ def test_without_overlays_a_night_builds_old_commits_only_on_request(tmp_path):
 
     assert (causes[0]["state"], blamed(causes)) == ("open", "Invent a value")
     assert WRONG in (tmp_path / "installed/answers.py").read_text()
+
+
+BESIDE_A_DEAD_MOUNT = """
+import os, sys
+from reprise.cluster.worlds.linux import abi, entering
+from reprise.commands.campaign.bisect.overlay import overlay_obstacle
+
+if os.geteuid() != 0:
+    entering.stand_for(os.getuid(), os.getgid())
+entering.call("unshare", abi.NEW_MOUNTS)
+entering.mount("none", "/", flags=abi.RECURSIVE | abi.PRIVATE)
+device = os.open("/dev/fuse", os.O_RDWR)
+owner = f"user_id={os.getuid()},group_id={os.getgid()}"
+entering.mount("dead", sys.argv[1], "fuse", options=f"fd={device},rootmode=40000,{owner}")
+os.close(device)
+print(overlay_obstacle(), end="")
+"""
+
+
+def test_a_mount_whose_daemon_has_died_is_no_obstacle(tmp_path, require):
+    """Another run may be ending just then. The commit would count as one that does not build."""
+    require("fuse", "makes the dead mount")
+
+    said = subprocess.check_output([sys.executable, "-c", BESIDE_A_DEAD_MOUNT, tmp_path], text=True)
+
+    assert said == ""

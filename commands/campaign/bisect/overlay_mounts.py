@@ -7,6 +7,7 @@ from its entries instead. Whatever can get no overlay is read-only.
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import signal
@@ -25,6 +26,7 @@ from reprise.cluster.worlds.linux import abi, entering
 _OF_THE_KERNEL: Final = (Path("/proc"), Path("/sys"), Path("/dev"))
 _SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - it gets an overlay
 _SET_PARENT_DEATH_SIGNAL: Final = 1
+_OF_A_DEAD_MOUNT: Final = (errno.ENOTCONN, errno.ECONNABORTED, errno.ENOENT)
 
 
 class View(NamedTuple):
@@ -168,7 +170,13 @@ class _Tree:
             entering.mount(str(path), self._inside(path), flags=abi.BIND)
         except OSError:  # then it is not there at all
             return
-        entering.protect(self._inside(path))
+        try:
+            entering.protect(self._inside(path))
+        except OSError as error:
+            # The disk of a run that is ending may have lost its daemon, or its folder. Nothing can
+            # be written there any more.
+            if error.errno not in _OF_A_DEAD_MOUNT:
+                raise
 
     def _changes_of(self, folder: Path) -> Path:
         changes = Path(self._view.layers, sha256(os.fsencode(folder)).hexdigest()[:16])
