@@ -29,7 +29,7 @@ def is_over(thread: int) -> bool:
 
 
 def is_process_over(pid: int) -> bool:
-    """Return whether that holds for all threads of a process. Its first one may end alone."""
+    """Return whether every thread of a process `is_over`. Its first one may end alone."""
     try:
         return all(is_over(int(thread.name)) for thread in Path(f"/proc/{pid}/task").iterdir())
     except OSError:
