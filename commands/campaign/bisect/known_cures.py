@@ -31,6 +31,10 @@ class GuiltyChange:
         """Return a commit like `commit` without this change; `commit` itself if it lacks that."""
         return self._reverts.later_commit_without(commit, self._edits) or commit
 
+    def is_reverted_in(self, commit: str) -> bool:
+        """Return whether `commit` has the lines from before this change."""
+        return self._reverts.later_commit_without(commit, self._edits) == commit
+
     def is_gone_from(self, commit: str) -> bool:
         """Return whether `commit` has reverted or rewritten it.
 
@@ -48,6 +52,12 @@ def is_gone(repository: Path, blame: Blame, commit: str) -> bool:
         return False
     with cloned(repository) as clone:
         return GuiltyChange(clone.folder, blame).is_gone_from(commit)
+
+
+def is_reverted(repository: Path, blame: Blame, commit: str) -> bool:
+    """Return whether `commit` has the lines from before `blame` again. Raises UserMistake."""
+    with cloned(repository) as clone:
+        return GuiltyChange(clone.folder, blame).is_reverted_in(commit)
 
 
 def without(changes: Sequence[GuiltyChange], test: TestCommit) -> TestCommit:

@@ -22,7 +22,7 @@ from reprise.commands.campaign.bisect.job import (
     try_commit,
     try_known_cures,
 )
-from reprise.commands.campaign.bisect.known_cures import is_gone
+from reprise.commands.campaign.bisect.known_cures import is_gone, is_reverted
 from reprise.commands.campaign.nightly.bisection_start import (
     begin_or_resume,
     budget_s,
@@ -116,8 +116,7 @@ class Bisections:
             if blame and blame not in (cause.origin.blame, *cause.origin.hidden_by):
                 origin = replace(cause.origin, blame=blame, is_bisected=is_bisected)
                 note_origin(self._night, cause, origin)
-                # An older bug with the same symptom may have been reverted since.
-                if cause.last_seen.night == self._night.path.name and self._is_gone(cause, blame):
+                if self._has_outlived(cause, blame, own.bad, repository):
                     note_lost_blame(self._night, cause, blame)
         except (HarnessError, OSError) as error:
             own.reason = self._mask(step).text(str(error)).partition("\n")[0]
@@ -231,6 +230,18 @@ class Bisections:
             if blame.cure in cause.origin.not_cured_by or self._is_gone(cause, blame)
         ]
         return [*dict.fromkeys([*cause.origin.hidden_by, *innocent])]
+
+    def _has_outlived(self, cause: KnownCause, blame: Blame, bad: str, repository: Path) -> bool:
+        """Return whether `blame` belongs to an older bug with the symptom of `cause`, which has
+        shown tonight. The bisection has begun at the commit `bad`. Raises UserMistake.
+
+        Changed lines count only if they came after `bad`, where they may be a fix. Before it, they
+        are more likely an ordinary edit of the same day.
+        """
+        tonight = cause.last_seen.commit.id
+        if cause.last_seen.night != self._night.path.name or not self._is_gone(cause, blame):
+            return False
+        return bad != tonight or is_reverted(repository, blame, tonight)
 
     def _is_gone(self, cause: KnownCause, blame: Blame) -> bool:
         """Return whether `cause` has last shown without these hunks. Raises UserMistake."""

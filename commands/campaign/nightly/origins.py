@@ -5,6 +5,7 @@ nights against tonight's commit.
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 
 import msgspec
@@ -17,6 +18,7 @@ from reprise.commands.campaign.bisect.known_cures import is_gone
 from reprise.harness.errors import HarnessError
 from reprise.harness.git import git_text
 from reprise.harness.records.bisection import Bisection
+from reprise.harness.records.night_bisections import read_bisection
 from reprise.harness.records.night_blame import Blame, Origin, TracedCause, Tracing
 from reprise.harness.records.night_causes import KnownCause
 from reprise.harness.records.night_folder import NightFolder
@@ -43,17 +45,17 @@ def note_origin(
 def check_blame(plan: NightPlan, night: NightFolder) -> None:
     """Let each cause begin anew that still shows although its guilty hunks are gone."""
     steps, memory = {step.name: step for step in plan.steps}, read_memory(night.store, plan.name)
-    answers: dict[tuple[Blame, str], bool] = {}
+    lacks = cache(is_gone)
     for cause in filter(memory.fails_night, memory.causes):
         blame, commit = cause.origin.blame, cause.last_seen.commit.id
         if not blame or blame.rewritten_by or cause.last_seen.night != night.path.name:
             continue
         # Without its run or its commit, nothing speaks against the blame.
         with suppress(HarnessError, OSError):
-            if (blame, commit) not in answers:
-                repository = repository_of(cause, steps[cause.entry], night)
-                answers[blame, commit] = is_gone(repository, blame, commit)
-            if answers[blame, commit]:
+            repository = repository_of(cause, steps[cause.entry], night)
+            # Lines that were edited before the bisection began have not fixed the bug.
+            bisected = read_bisection(night.store, plan.name, cause).bad or blame.commit
+            if lacks(repository, blame, commit) and not lacks(repository, blame, bisected):
                 note_lost_blame(night, cause, blame)
 
 

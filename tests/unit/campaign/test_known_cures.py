@@ -95,3 +95,17 @@ def test_a_commit_is_judged_without_another_bug_unless_it_needs_its_lines(reposi
     test = without(changes_in(repository, "a"), made_up_test(repository, runs_with))
 
     assert test(before_b, 3).mark == "good"
+
+
+@pytest.mark.parametrize(("text", "expected"), [("old\n", True), ("bug, tidied\n", False)])
+def test_lines_that_were_only_edited_are_not_reverted(tmp_path, text, expected):
+    """A new bug would otherwise lose its hunk to any later edit of the same day."""
+    git = ["git", "-C", tmp_path, "-c", "user.name=test", "-c", "user.email=test@localhost"]
+    subprocess.run([*git, "init", "-q"], check=True)
+    for content in ("old\n", "bug\n", text):
+        (tmp_path / "file").write_text(content)
+        subprocess.run([*git, "add", "file"], check=True)
+        subprocess.run([*git, "commit", "-qm", content], check=True)
+    guilty, head = git_text(tmp_path, "rev-parse", "HEAD^", "HEAD").split()
+
+    assert GuiltyChange(tmp_path, Blame(commit=guilty)).is_reverted_in(head) is expected
