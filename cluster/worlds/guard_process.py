@@ -9,7 +9,7 @@ import time
 from contextlib import closing
 
 from reprise.cluster.worlds.disks.mounted.mount_table import unmount_stale
-from reprise.cluster.worlds.disks.mounted.power_disk import remove_stale
+from reprise.cluster.worlds.disks.mounted.private_folders import remove_stale
 from reprise.cluster.worlds.linux.cleanup import end_leftovers, runtime_directory
 from reprise.cluster.worlds.linux.guard import CONTAINERS
 from reprise.cluster.worlds.linux.repair_journal import changes_directory, repair

@@ -11,7 +11,7 @@ from __future__ import annotations
 from contextlib import closing
 
 from reprise.cluster.worlds.disks.mounted.mount_table import unmount_stale
-from reprise.cluster.worlds.disks.mounted.power_disk import remove_stale
+from reprise.cluster.worlds.disks.mounted.private_folders import remove_stale
 from reprise.cluster.worlds.hosts.docker.cleanup import remove_leftovers
 from reprise.cluster.worlds.hosts.docker.daemon import connect
 from reprise.cluster.worlds.linux.cleanup import end_leftovers, runtime_directory

@@ -9,6 +9,7 @@ is unmounted. Exit code 1: it could not mount; the last line on standard error s
 from __future__ import annotations
 
 import argparse
+import gc
 import os
 import resource
 import sys
@@ -19,7 +20,8 @@ from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.connection import FuseConnection
 from reprise.cluster.worlds.disks.mounted.control import Control, end_with_harness
 from reprise.cluster.worlds.disks.mounted.device import Device
-from reprise.cluster.worlds.disks.mounted.power_disk import MOUNT_REFUSED, remove_stale
+from reprise.cluster.worlds.disks.mounted.messages import MOUNT_REFUSED
+from reprise.cluster.worlds.disks.mounted.private_folders import remove_stale
 from reprise.cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
 from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.requests import Requests
@@ -48,6 +50,7 @@ def main() -> int:
         "--no-zeros", action="store_true", help="never keep a new length without the new bytes"
     )
     arguments = parser.parse_args()
+    gc.freeze()  # or each full collection, and the exit, would look through all modules
     harness = os.getppid()
     end_with_harness(Path(arguments.mount).absolute())
     os.umask(0o022)

@@ -14,6 +14,8 @@ from reprise.cluster.worlds.world import DiskCrash
 
 END_S = 5.0
 """How long a daemon may take to end, once the harness has closed its standard input."""
+MOUNT_REFUSED = "FUSE could not mount"
+"""So begins the last line of a daemon that could not mount."""
 
 
 class HeldOperation(msgspec.Struct, frozen=True):

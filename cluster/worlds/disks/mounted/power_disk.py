@@ -45,6 +45,7 @@ from reprise.cluster.worlds.disks.mounted.daemon_watch import DaemonWatch
 from reprise.cluster.worlds.disks.mounted.device import DeviceFault
 from reprise.cluster.worlds.disks.mounted.messages import (
     END_S,
+    MOUNT_REFUSED,
     AddFault,
     Arm,
     BeginFirstStart,
@@ -65,19 +66,16 @@ from reprise.cluster.worlds.disks.mounted.messages import (
     StatusReply,
 )
 from reprise.cluster.worlds.disks.mounted.mount_table import unmount_stale
+from reprise.cluster.worlds.disks.mounted.private_folders import new_private_folder, remove_stale
 from reprise.cluster.worlds.disks.mounted.socket_name import short_name
 from reprise.cluster.worlds.errors import HostUnfit, WorldFailed, WorldUnavailable
-from reprise.cluster.worlds.linux.cleanup import runtime_directory, start_ticks
 from reprise.cluster.worlds.platforms import IN_A_CONTAINER, require_linux
 from reprise.cluster.worlds.world import DiskCrash
 
 NameRule = Literal["ext4", "posix"]
 """Which sync makes file names durable, see `PowerDisk`."""
 
-_FOLDER_PREFIX = "disk-"
-"""Prefix of the names of private folders; process id and start time of the harness follow."""
 _INSTALL = "apt-get install -y fuse3"
-MOUNT_REFUSED = "FUSE could not mount"
 
 
 def require_fuse(need: str = "disks that lose power are mounted with FUSE") -> None:
@@ -118,17 +116,6 @@ def _mount_refused(reason: str) -> WorldUnavailable:
         return HostUnfit(f"{reason}; {helper} is not setuid", f"sudo chmod u+s {helper}")
     remedy = "" if os.geteuid() == 0 else f"sudo {CALLED} ..."
     return HostUnfit(f"{reason}; {IN_A_CONTAINER}", remedy)
-
-
-def remove_stale() -> list[str]:
-    """Remove the private folders of disks whose harness is dead; return them."""
-    stale = []
-    for folder in sorted(runtime_directory().glob(f"{_FOLDER_PREFIX}*.*-*")):
-        pid, _, started = folder.name.removeprefix(_FOLDER_PREFIX).partition("-")[0].partition(".")
-        if start_ticks(int(pid)) != int(started):
-            shutil.rmtree(folder, ignore_errors=True)
-            stale.append(str(folder))
-    return stale
 
 
 class PowerDisk:
@@ -183,8 +170,7 @@ class PowerDisk:
         if os.path.ismount(self.mount):
             raise WorldFailed(f"{self.mount} is already a mount point; choose another folder")
         self.mount.mkdir(parents=True, exist_ok=True)
-        prefix = f"{_FOLDER_PREFIX}{os.getpid()}.{start_ticks(os.getpid())}-"
-        self._private = Path(tempfile.mkdtemp(prefix=prefix, dir=runtime_directory()))
+        self._private = new_private_folder()
         start_daemon = partial(self._start_daemon, self._private)
         self._watch = DaemonWatch(start_daemon, self._private / "control", self.mount)
         self._process = self._watch.daemon
