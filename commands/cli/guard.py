@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from reprise.commands.campaign.run.store_check import check_store
-from reprise.commands.cli.exit_codes import EXIT_FOR_GRADE
+from reprise.commands.cli.exit_codes import EXIT_FOR_GRADE, Exit
 from reprise.commands.cli.help_page import Command
 from reprise.commands.cli.options import output_options, read_text, store_option
 from reprise.commands.cli.parameter_types import DURATION
@@ -56,6 +56,7 @@ def command(
     from reprise.commands.cli.nightly import naming_the_line
     from reprise.commands.cli.nightly_entry import ENTRY_OUTPUT
     from reprise.commands.cli.output import print_notice, print_result
+    from reprise.harness.records.guard import INTERRUPTION
     from reprise.reports.guard_summary import SUMMARY, guard_lines, write_guard_files
 
     check_store(store)
@@ -69,4 +70,4 @@ def command(
     lines = [*guard_lines(result), from_here(f"  summary: {folder / SUMMARY}")]
     data = {**msgspec.to_builtins(result), "folder": str(folder)}
     print_result("\n".join(lines), data, **printing)
-    return EXIT_FOR_GRADE[result.grade]
+    return Exit.INTERRUPTED if INTERRUPTION in result.checks else EXIT_FOR_GRADE[result.grade]

@@ -40,6 +40,12 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     command: str = ""
 
 
+INTERRUPTION: Final = Check(
+    kind="setup", name="interrupted", state="unknown", words="not all was tested; run it again"
+)
+"""Keeps a guard from passing after Ctrl-C."""
+
+
 class GuardResult(msgspec.Struct, frozen=True, kw_only=True):
     """The `checks` of the change from `base` to `head`, those first that need attention."""
 

@@ -3,6 +3,7 @@
 import json
 import shlex
 import shutil
+import signal
 import subprocess
 import xml.etree.ElementTree as ET
 from pathlib import Path
@@ -88,6 +89,28 @@ def test_a_fixed_bug_that_is_back_is_named_with_its_hunk(checkout):
     assert (memory_of(checkout), checkout.git("status", "--porcelain")) == before
     replay = [*COMMAND, *shlex.split(result["checks"][0]["command"])[1:]]
     assert subprocess.run(replay, cwd=checkout.folder, check=False).returncode == 0
+
+
+def test_ctrl_c_keeps_what_has_shown(checkout):
+    """It comes while the base is tested, so nobody knows yet whether the change is guilty."""
+    checkout.commit("Guilty", REPLAYS)
+    words = ["guard", "plan.toml", "--base", checkout.base, "--store", checkout.store, "--json"]
+    with subprocess.Popen(
+        [*COMMAND, *words, "--budget", "1h"],  # so the reproducer ends on any machine
+        cwd=checkout.folder,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # noqa: PLW1509
+    ) as process:
+        assert any("testing whether the base has it too" in line for line in process.stderr)
+        process.send_signal(signal.SIGINT)
+        result = json.loads(process.communicate()[0].splitlines()[-1])
+
+    states = {check["name"]: check["state"] for check in result["checks"]}
+    assert (process.returncode, result["grade"]) == (130, "unknown")
+    assert states == {checkout.name: "unknown", "interrupted": "unknown", "crash": "not tested"}
+    assert f"replay {checkout.name}" in Path(result["folder"], "summary.md").read_text()
 
 
 def test_a_harmless_change_passes_although_the_base_has_a_bug(checkout):

@@ -50,11 +50,7 @@ class BugChecks:
     def judge_seen(self, *, is_plan_changed: bool) -> None:
         """Judge the causes that have shown since the last call."""
         memory = self._memory()
-        seen = [
-            cause
-            for cause in filter(memory.fails_night, memory.causes)
-            if cause.last_seen.night == self._night.path.name and _key(cause) not in self._judged
-        ]
+        seen = self._unjudged(memory)
         variants = {_key(cause): self._open_originals(cause, seen) for cause in seen}
         seen.sort(key=lambda cause: (bool(variants[_key(cause)]), self._urgency(cause)))
         for cause in seen:
@@ -67,6 +63,13 @@ class BugChecks:
                 words = "the base shows it too, but the change of the plan may have brought it back"
                 judgement = Judgement("unknown", words)
             self._note(cause, judgement)
+
+    def leave_unjudged(self) -> None:
+        """Note the causes that have shown, and that an interruption has kept from their turn."""
+        memory = self._memory()
+        for cause in self._unjudged(memory):
+            unknown = Judgement("unknown", "it shows, and was not tested on the base")
+            self._note(cause, self._that_of_its_bug(cause, memory) or unknown)
 
     def judge_fixed(self) -> None:
         """Judge the fixed bugs that have not shown, by the clean runs of their reproducers."""
@@ -106,6 +109,13 @@ class BugChecks:
             for number, check in enumerate(checks)
             if check.state != "new"
             or not any(_is_one_cure(check.cure, earlier.cure) for earlier in checks[:number])
+        ]
+
+    def _unjudged(self, memory: CauseMemory) -> list[KnownCause]:
+        return [
+            cause
+            for cause in filter(memory.fails_night, memory.causes)
+            if cause.last_seen.night == self._night.path.name and _key(cause) not in self._judged
         ]
 
     def _check(self, bug: Bug, cause: KnownCause, judgement: Judgement, store: Path) -> Check:

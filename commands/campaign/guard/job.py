@@ -14,7 +14,7 @@ from reprise.commands.campaign.guard.against_base import BaseJudge
 from reprise.commands.campaign.guard.bug_checks import BugChecks
 from reprise.commands.campaign.guard.change import Change
 from reprise.commands.campaign.guard.scratch_night import begin_scratch_night, short_plan
-from reprise.commands.campaign.nightly.bisecting import bisecting
+from reprise.commands.campaign.nightly.bisecting import Bisections, bisecting
 from reprise.commands.campaign.nightly.causes import try_known_causes
 from reprise.commands.campaign.nightly.entry_budget import run_within_budget
 from reprise.commands.campaign.nightly.night import NightOutput, masking_logs
@@ -24,7 +24,14 @@ from reprise.commands.campaign.nightly.reproducer_process import REPRODUCERS_SHA
 from reprise.commands.campaign.nightly.skipping import skipped
 from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.harness.errors import UserMistake
-from reprise.harness.records.guard import GRADE_OF, Check, CheckState, GuardResult, result_of
+from reprise.harness.records.guard import (
+    GRADE_OF,
+    INTERRUPTION,
+    Check,
+    CheckState,
+    GuardResult,
+    result_of,
+)
 from reprise.harness.records.night_causes import CauseMemory
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import read_memory
@@ -43,6 +50,11 @@ class GuardOrder(NamedTuple):
     store: Path
     budget_s: float
     """The time for all reproducers, and as much again for all searches."""
+
+    @property
+    def is_plan_changed(self) -> bool:
+        """Whether the change has edited the plan itself."""
+        return self.change.touches(self.file)
 
 
 def guard(order: GuardOrder, output: NightOutput) -> tuple[GuardResult, Path]:
@@ -75,32 +87,26 @@ def _checks(
     bar: ProgressReporter,
     output: NightOutput,
 ) -> list[Check]:
-    """Once the change is guilty, the entries that are left do not run."""
-    plan, is_plan_changed = order.plan, order.change.touches(order.file)
+    """After Ctrl-C, return what is known so far."""
+    plan, of_setup = order.plan, []
     outcomes = {step.name: outcome for step in plan.steps if (outcome := skipped(step))}
     runnable = [step for step in plan.steps if step.name not in outcomes]
     with bisecting(plan, night, bar, output.notice) as bisections:
         judge = BaseJudge(plan, night, order.change, past, bisections=bisections, bar=bar)
         bugs = BugChecks(replace(plan, steps=tuple(runnable)), night, past, judge)
-        with bisections.paused():
-            _try_reproducers(order, runnable, night, past, bar, output=output)
-        bugs.judge_seen(is_plan_changed=is_plan_changed)
-        bugs.judge_fixed()
-        for step in runnable:
-            if bugs.has_failed:
-                break
-            if bisections.has_built_old_commit:
-                bisections.build_again(output.notice)
-                bisections.has_built_old_commit = False
-            number = plan.steps.index(step)
-            bar.at(number, step.name)
-            supply_passwords(step)
+        try:
             with bisections.paused():
-                seed, folder = night.progress().seed, night.step(number)
-                outcomes[step.name] = run_within_budget(
-                    step, seed, night.store, folder, "", output=output.entry
-                )
-            bugs.judge_seen(is_plan_changed=is_plan_changed)
+                _try_reproducers(order, runnable, night, past, bar, output=output)
+            bugs.judge_seen(is_plan_changed=order.is_plan_changed)
+            bugs.judge_fixed()
+            for step in runnable:
+                if bugs.has_failed:  # the verdict stands
+                    break
+                outcomes[step.name] = _run_entry(plan, step, night, bisections, bar, output=output)
+                bugs.judge_seen(is_plan_changed=order.is_plan_changed)
+        except KeyboardInterrupt:
+            bugs.leave_unjudged()
+            of_setup.append(INTERRUPTION)
     memory = read_memory(night.store, plan.name)
     failing = {cause.entry for cause in memory.causes if cause.last_seen.night == night.path.name}
     of_bugs = bugs.checks()
@@ -113,7 +119,27 @@ def _checks(
         entries = [
             check for check in entries if check.state != "passed" or check.name not in failing
         ]
-    return [*of_bugs, *entries]
+    return [*of_bugs, *entries, *of_setup]
+
+
+def _run_entry(
+    plan: NightPlan,
+    step: PlanEntry,
+    night: NightFolder,
+    bisections: Bisections,
+    bar: ProgressReporter,
+    *,
+    output: NightOutput,
+) -> EntryOutcome:
+    if bisections.has_built_old_commit:
+        bisections.build_again(output.notice)
+        bisections.has_built_old_commit = False
+    number = plan.steps.index(step)
+    bar.at(number, step.name)
+    supply_passwords(step)
+    with bisections.paused():
+        seed, folder = night.progress().seed, night.step(number)
+        return run_within_budget(step, seed, night.store, folder, "", output=output.entry)
 
 
 def _try_reproducers(
@@ -138,7 +164,7 @@ def _try_reproducers(
 def entry_check(step: PlanEntry, outcome: EntryOutcome | None, *, has_causes: bool) -> Check:
     """Return what an entry has proved. If it `has_causes`, the checks of their bugs judge these."""
     if outcome is None:
-        words = "the change has failed before its turn"
+        words = "the guard has ended before it"
         return Check(kind="entry", name=step.name, state="not tested", words=words)
     state: CheckState = "unknown"
     words = outcome_phrase(step, outcome)
