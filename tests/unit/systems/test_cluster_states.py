@@ -70,7 +70,7 @@ AT_LOG = "at write of log while serving"
 INSTALL = "return of a follower: create snap* | write snap*"
 
 
-def disk_with(snapshots_ms, *, mapped=False, cut=""):
+def disk_with(snapshots_ms, *, mapped=False, cut="", renames=False):
     """Its log gets a byte every 50 ms, and a sync 10 ms later."""
 
     def made(kind, file, path, at_ms, **fields):
@@ -85,6 +85,9 @@ def disk_with(snapshots_ms, *, mapped=False, cut=""):
         name = f"snap{at_ms}"
         operations.append(made("create", at_ms, name, at_ms, entry=(1, name)))
         operations.append(made("write", at_ms, name, at_ms + 1, length=1, data_at=0))
+        if renames:
+            names = {"source": name, "old_entry": (1, name), "entry": (1, "state")}
+            operations.append(made("rename", at_ms, "state", at_ms + 2, **names))
     operations.sort(key=lambda operation: operation.at_ns)
     recording = disks.FileRecording(operations=operations, start=2, data="", stacks=[])
     return Streamed(recording, b"x", StreamEnd(0, cut))
@@ -264,6 +267,16 @@ def test_kills_and_whole_losses_come_before_partial_losses_and_second_lives(zero
     assert (first.kinds_tried, first.kinds_with_second_life) == (first.kinds, 0)
     assert whole.kinds == whole.kinds_with_partial_loss == whole.kinds_with_second_life
     assert judge(Goals(wanted=survey.goals), records[:-1], 60.0).thin
+
+
+def test_one_crash_before_a_rename_gets_its_second_life_among_the_kills():
+    """Only later work meets the temporary file. The follower's rename is the same work."""
+    orders = [*tried(survey_of(life_with(renames=True), power=False))]
+    last_kill = max(at for at, way in enumerate(ways_of(orders)) if way == "kill")
+
+    early = [order.state.crash for order in orders[:last_kill] if order.state.crash.second_life]
+
+    assert [crash.kind.rpartition(" | ")[2] for crash in early] == ["rename state"]
 
 
 def test_the_second_recording_comes_before_the_dear_states_of_the_first():

@@ -100,6 +100,14 @@ def test_a_frequent_bug_leaves_the_time_to_runs_that_have_a_goal():
     assert Counter(turns_of(turns, 50, record=FAILED)) == {states: 40, seeds: 10}
 
 
+def test_a_frequent_bug_does_not_keep_the_first_seeds_from_their_turns():
+    """One of them may be the only run on a single node, or at full speed."""
+    states, seeds = Endless(Work.CHEAP_STATES, goals=("new",)), Endless(Work.FIRST_SEEDS)
+    turns = SourceTurns([states, seeds], repeatable=False)
+
+    assert Counter(turns_of(turns, 20, record=FAILED)) == {states: 10, seeds: 10}
+
+
 def test_short_runs_do_not_take_the_room_for_which_a_long_one_waits():
     """The machine would never be idle enough for it."""
     seeds, states = Endless(Work.FIRST_SEEDS), Endless(Work.DEAR_STATES, is_short=True)

@@ -15,7 +15,11 @@ from reprise.commands.campaign.systems.crash_states.crash_variants import (
     CrashVariant,
     variants_for,
 )
-from reprise.commands.campaign.systems.crash_states.moments import CrashMoment, moments_by_kind
+from reprise.commands.campaign.systems.crash_states.moments import (
+    CrashMoment,
+    before_renames,
+    moments_by_kind,
+)
 from reprise.commands.campaign.systems.crash_states.recording import ClusterRecording
 from reprise.commands.campaign.systems.crash_states.states import PlannedCrash, crash_at
 from reprise.harness.records.cluster_states import CONTINUED_RUN, UPGRADE_AFTER_CRASH
@@ -29,9 +33,9 @@ class CrashChoice:
     def __init__(self, recording: ClusterRecording, only_stage: str, *, power: bool) -> None:
         self._recording, self._has_power = recording, power
         self._draw = Random(recording.scenario.seed)  # noqa: S311 - it must repeat
-        self.kinds = {
-            str(kind): own for kind, own in moments_by_kind(recording, only_stage).items()
-        }
+        moments = moments_by_kind(recording, only_stage)
+        self.kinds = {str(kind): own for kind, own in moments.items()}
+        self._before_renames = {*map(str, before_renames(moments))}
         self._kills = {
             kind: [
                 moment
@@ -58,6 +62,15 @@ class CrashChoice:
         zeros = self._recording.scenario.zeros
         kills, upgrades = bool(self._kills[kind]), bool(self._before_an_upgrade(kind))
         return variants_for(kills=kills, power=self._has_power, zeros=zeros, upgrades=upgrades)
+
+    def is_dear(self, kind: str, variant: CrashVariant) -> bool:
+        """Return whether this crash waits for the cheap ones of all recordings.
+
+        One before a rename leaves a temporary file. Only a continued run meets that file again, so
+        that run does not wait.
+        """
+        meets_a_leftover = variant.name == CONTINUED_RUN and kind in self._before_renames
+        return variant.is_dear and not meets_a_leftover
 
     def first(self, kind: str, variant: CrashVariant) -> PlannedCrash:
         """Return the most promising crash.

@@ -13,7 +13,7 @@ second thread would multiply the kinds.
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
@@ -88,6 +88,15 @@ def moments_by_kind(
             if only_stage in ("", moment.stage):
                 found[kind].append(moment)
     return {kind: found[kind] for kind in _rare_first(found)}
+
+
+def before_renames(kinds: Iterable[MomentKind]) -> list[MomentKind]:
+    """Return for each kind of file the first of `kinds` that lies just before a rename to it."""
+    firsts: dict[str, MomentKind] = {}
+    for kind in kinds:
+        if kind.after.startswith("rename "):
+            firsts.setdefault(kind.after, kind)
+    return [*firsts.values()]
 
 
 def steps_by_node(recording: ClusterRecording) -> dict[str, list[Step]]:

@@ -309,9 +309,8 @@ class Survey:
                 goal = self._goals.setdefault(name, self._goal(name))
                 is_due = not goal.is_in(self.covered) and (repeats or name not in self._earlier)
                 if is_due and not (self._under_way[name] or name in queued):
-                    turn = Turn(
-                        turn_by_age(name, self._earlier), variant.is_dear, variant.slower * rank
-                    )
+                    age = turn_by_age(name, self._earlier)
+                    turn = Turn(age, choice.is_dear(kind, variant), variant.slower * rank)
                     yield QueuedCrash(turn, name, choice.first(kind, variant))
         for name, kind, variant in further * (_FURTHER_ROUNDS if goes_further else 0):
             yield QueuedCrash(REPEAT, name, choice.any(kind, variant))
