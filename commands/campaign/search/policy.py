@@ -56,7 +56,8 @@ SHARES: Final = {
     Work.FIRST_FAULTS: 24,
     # Most bugs of a store need a sequence of faults, and the first seeds have each kind once.
     Work.FIRST_SEEDS: 12,
-    # A kill or a power loss at a new kind of moment takes a second or two.
+    # A kill or a power loss at a new kind of moment takes a second or two. A few runs go on after
+    # it, to meet the temporary files that it has left.
     Work.CHEAP_STATES: 12,
     # The rest of the list: each fault is new, but takes several seconds.
     Work.NEW_FAULTS: 6,
@@ -73,6 +74,8 @@ SHARES: Final = {
 KNOWN_BUG_FACTOR: Final = 4
 """A run without a goal that shows only known bugs counts so many times. Otherwise a frequent bug
 would use up the budget, since its runs sit out the timeouts. A simulation sits out nothing.
+
+The first seeds have a goal too, since each is of another kind.
 """
 
 

@@ -11,7 +11,7 @@ from typing import Generic, TypeVar
 from reprise.commands.campaign.judge.run_record import CauseAndAcceptance
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
-from reprise.commands.campaign.search.policy import KNOWN_BUG_FACTOR, SHARES, Claim, in_turn
+from reprise.commands.campaign.search.policy import KNOWN_BUG_FACTOR, SHARES, Claim, Work, in_turn
 from reprise.commands.campaign.search.sources.source import WAIT, Source
 
 _Source = TypeVar("_Source", bound=Source)
@@ -72,7 +72,8 @@ class SourceTurns(Generic[_Source]):
         is_known_bug = record.outcome in ("failed", "masked") and self._known >= record.seen
         self._known |= record.seen
         if not self._is_repeatable:
-            factor = KNOWN_BUG_FACTOR if is_known_bug and not attempt.has_goal else 1
+            has_goal = attempt.has_goal or claim.work is Work.FIRST_SEEDS
+            factor = KNOWN_BUG_FACTOR if is_known_bug and not has_goal else 1
             self._charge(source, claim, factor * took_s - claim.cost_s)
         source.end(tries)
 
