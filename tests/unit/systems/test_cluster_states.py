@@ -269,14 +269,12 @@ def test_kills_and_whole_losses_come_before_partial_losses_and_second_lives(zero
     assert judge(Goals(wanted=survey.goals), records[:-1], 60.0).thin
 
 
-def test_one_crash_before_a_rename_gets_its_second_life_among_the_kills():
-    """Only later work meets the temporary file. The follower's rename is the same work."""
+def test_the_first_state_goes_on_after_a_crash_before_a_rename():
+    """Only later work meets the temporary file. The follower's rename is of the same kind."""
     orders = [*tried(survey_of(life_with(renames=True), power=False))]
-    last_kill = max(at for at, way in enumerate(ways_of(orders)) if way == "kill")
 
-    early = [order.state.crash for order in orders[:last_kill] if order.state.crash.second_life]
-
-    assert [crash.kind.rpartition(" | ")[2] for crash in early] == ["rename state"]
+    assert orders[0].state.crash.kind.endswith("| rename state")
+    assert ways_of(orders)[:2] == ["second life", "kill"]
 
 
 def test_the_second_recording_comes_before_the_dear_states_of_the_first():

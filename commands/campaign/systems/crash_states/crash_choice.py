@@ -63,14 +63,11 @@ class CrashChoice:
         kills, upgrades = bool(self._kills[kind]), bool(self._before_an_upgrade(kind))
         return variants_for(kills=kills, power=self._has_power, zeros=zeros, upgrades=upgrades)
 
-    def is_dear(self, kind: str, variant: CrashVariant) -> bool:
-        """Return whether this crash waits for the cheap ones of all recordings.
-
-        One before a rename leaves a temporary file. Only a continued run meets that file again, so
-        that run does not wait.
+    def meets_a_leftover(self, kind: str, variant: CrashVariant) -> bool:
+        """Return whether this crash leaves a whole temporary file, and the work that has made it
+        comes again. No recovery alone shows what that file does then.
         """
-        meets_a_leftover = variant.name == CONTINUED_RUN and kind in self._before_renames
-        return variant.is_dear and not meets_a_leftover
+        return variant.name == CONTINUED_RUN and kind in self._before_renames
 
     def first(self, kind: str, variant: CrashVariant) -> PlannedCrash:
         """Return the most promising crash.

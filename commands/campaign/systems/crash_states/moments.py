@@ -91,11 +91,13 @@ def moments_by_kind(
 
 
 def before_renames(kinds: Iterable[MomentKind]) -> list[MomentKind]:
-    """Return for each kind of file the first of `kinds` that lies just before a rename to it."""
-    firsts: dict[str, MomentKind] = {}
+    """Return for each kind of rename the first of `kinds` that lies just before it. Renames with
+    one target differ by the file that was made last.
+    """
+    firsts: dict[tuple[str, str], MomentKind] = {}
     for kind in kinds:
         if kind.after.startswith("rename "):
-            firsts.setdefault(kind.after, kind)
+            firsts.setdefault((kind.last_name, kind.after), kind)
     return [*firsts.values()]
 
 

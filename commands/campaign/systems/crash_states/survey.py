@@ -310,7 +310,9 @@ class Survey:
                 is_due = not goal.is_in(self.covered) and (repeats or name not in self._earlier)
                 if is_due and not (self._under_way[name] or name in queued):
                     age = turn_by_age(name, self._earlier)
-                    turn = Turn(age, choice.is_dear(kind, variant), variant.slower * rank)
+                    turn = Turn(age, variant.is_dear, variant.slower * rank)
+                    if choice.meets_a_leftover(kind, variant):
+                        turn = Turn(age)
                     yield QueuedCrash(turn, name, choice.first(kind, variant))
         for name, kind, variant in further * (_FURTHER_ROUNDS if goes_further else 0):
             yield QueuedCrash(REPEAT, name, choice.any(kind, variant))
