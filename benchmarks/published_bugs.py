@@ -47,7 +47,14 @@ class Failure:
     @property
     def lost_a_write(self) -> bool:
         """Whether clients missed something that was acknowledged."""
-        return bool(self.checkers & {"set", "linearizable", "isolation", "counter"})
+        return bool(self.checkers & {"set", "linearizable", "isolation", "counter", "last values"})
+
+    @property
+    def reused_a_revision(self) -> bool:
+        """Whether two acknowledged writes got one revision, so that the first is lost. After a
+        compaction, #17780 does that without a loss.
+        """
+        return "was given twice" in self.words and "compact" not in self.faults
 
     @property
     def has_other_data(self) -> bool:
@@ -59,7 +66,9 @@ class Failure:
         """Whether one node differs, with higher revisions than the others, and none
         has panicked.
         """
-        found = re.search(r"differs from .*? is \D*(\d+).*? on n\d+ and \D*(\d+)", self.words)
+        # A write that is applied twice has one revision of creation, and a later one of change.
+        changed = r"'mod_revision': '(\d+)'"
+        found = re.search(rf"differs from .*?{changed}.*? on n\d+ and .*?{changed}", self.words)
         if (
             not found
             or "log" in self.checkers
@@ -70,7 +79,7 @@ class Failure:
 
 
 SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
-    "etcd #14370": lambda run: run.nodes == 1 and run.lost_a_write,
+    "etcd #14370": lambda run: run.nodes == 1 and (run.lost_a_write or run.reused_a_revision),
     "etcd #13766": lambda run: (  # after a crash of all members, several may have skipped an entry
         "nodes" in run.checkers
         and "log" not in run.checkers
