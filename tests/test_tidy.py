@@ -103,6 +103,7 @@ EDGES = {
     "cluster/worlds/disks/mounted/unseen_calls.py": "a thread that answers real calls",
     "cluster/worlds/disks/mounted/operations.py": "what FUSE calls",
     "cluster/worlds/disks/mounted/power_disk.py": "starts and ends a daemon",
+    "cluster/worlds/disks/mounted/private_folders.py": "makes and removes folders",
     "cluster/worlds/disks/mounted/socket_name.py": (
         "a descriptor of a folder, for a name that is short"
     ),

@@ -26,7 +26,7 @@ everything that is not yet synced. A power loss restores that, by the rules of
 `messages`         requests and replies between harness and daemon
 `control`          the daemon's side of the control socket
 `power_disk`       the harness's side: start, power loss, faults, stop; removal of stale mounts
-`private_folders`  where the control sockets are
+`private_folders`  where the control sockets are; removal of those that a dead harness has left
 `__main__`         the daemon's command line
 =================  =================================================================================
 
