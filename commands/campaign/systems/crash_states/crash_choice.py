@@ -35,7 +35,7 @@ class CrashChoice:
         self._draw = Random(recording.scenario.seed)  # noqa: S311 - it must repeat
         moments = moments_by_kind(recording, only_stage)
         self.kinds = {str(kind): own for kind, own in moments.items()}
-        self._before_renames = {*map(str, before_renames(moments))}
+        self._before_renames = [*map(str, before_renames(moments))]
         self._kills = {
             kind: [
                 moment
@@ -63,11 +63,15 @@ class CrashChoice:
         kills, upgrades = bool(self._kills[kind]), bool(self._before_an_upgrade(kind))
         return variants_for(kills=kills, power=self._has_power, zeros=zeros, upgrades=upgrades)
 
-    def meets_a_leftover(self, kind: str, variant: CrashVariant) -> bool:
-        """Return whether this crash leaves a whole temporary file, and the work that has made it
-        comes again. No recovery alone shows what that file does then.
+    def early_rank(self, kind: str, variant: CrashVariant) -> int | None:
+        """Return the rank among the kills of a dear crash that does not wait; None for any other.
+
+        A crash before a rename leaves a temporary file, and only a continued run meets that again.
+        Such runs take turns with the kills, since some stores have a dozen kinds of rename.
         """
-        return variant.name == CONTINUED_RUN and kind in self._before_renames
+        if variant.name != CONTINUED_RUN or kind not in self._before_renames:
+            return None
+        return round(variant.cost) * self._before_renames.index(kind)
 
     def first(self, kind: str, variant: CrashVariant) -> PlannedCrash:
         """Return the most promising crash.

@@ -19,7 +19,7 @@ _AT: Final = " at "
 class CrashVariant(NamedTuple):
     """One variant of a crash. Plain kills go through the kinds of moment `slower` times as fast,
     and take 1 / `cost` of the time. A variant that `is_dear` waits until all recordings have had
-    the others; `CrashChoice.meets_a_leftover` is the exception.
+    the others; `CrashChoice.early_rank` has the exception.
     """
 
     name: str

@@ -311,8 +311,8 @@ class Survey:
                 if is_due and not (self._under_way[name] or name in queued):
                     age = turn_by_age(name, self._earlier)
                     turn = Turn(age, variant.is_dear, variant.slower * rank)
-                    if choice.meets_a_leftover(kind, variant):
-                        turn = Turn(age)
+                    if (early_rank := choice.early_rank(kind, variant)) is not None:
+                        turn = Turn(age, rank=early_rank)
                     yield QueuedCrash(turn, name, choice.first(kind, variant))
         for name, kind, variant in further * (_FURTHER_ROUNDS if goes_further else 0):
             yield QueuedCrash(REPEAT, name, choice.any(kind, variant))
