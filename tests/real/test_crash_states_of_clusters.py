@@ -148,8 +148,9 @@ def test_two_bugs_with_one_symptom_each_keep_a_run(tmp_path):
     assert all([name] in map(defects_met, runs) for name in TWO_DEFECTS), done.stdout
     assert f"fails in {len(runs)} separate windows" in done.stdout
     assert all(Path(run, "report.html").exists() for run in runs)
-    page = Path(result["report"]).read_text()
-    assert all(f"{Path(run).name}/report.html" in page for run in runs)
+    page = Path(result["report"])
+    others = [Path(run).name for run in runs if Path(run).name != page.parent.name]
+    assert all(f"{name}/report.html" in page.read_text() for name in others)
     named = {*runs, *(group["run"] for group in (cause, *result["set_aside"]))}
     assert {str(state.parent.resolve()) for state in tmp_path.glob("*/2*/state")} <= named
 
