@@ -92,7 +92,7 @@ def test_a_fixed_bug_that_is_back_is_named_with_its_hunk(checkout):
 
 
 def test_ctrl_c_keeps_what_has_shown(checkout):
-    """It comes while the base is tested, so nobody knows yet whether the change is guilty."""
+    """Ctrl-C comes during the test of the base, so the bug is listed as unknown."""
     checkout.commit("Guilty", REPLAYS)
     words = ["guard", "plan.toml", "--base", checkout.base, "--store", checkout.store, "--json"]
     with subprocess.Popen(
@@ -101,6 +101,7 @@ def test_ctrl_c_keeps_what_has_shown(checkout):
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
+        # In the background of a shell, the guard would inherit that Ctrl-C is ignored.
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # noqa: PLW1509
     ) as process:
         assert any("testing whether the base has it too" in line for line in process.stderr)
