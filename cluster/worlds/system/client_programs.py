@@ -28,6 +28,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from threading import RLock
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -119,6 +120,8 @@ class _ClientProgram:
         assert self._process.stderr is not None
         self._errors = ErrorOutput(self._process.stderr, log)
         self._is_dismissed = False
+        self._reaping = RLock()
+        """A client's thread and the run may end it at once, and a reaped id may be anybody's."""
 
     def begin(self) -> None:
         """Wait until the program has named its operations. Raises ConnectionError."""
@@ -138,17 +141,19 @@ class _ClientProgram:
 
     def close(self) -> None:
         """Leave the program to the next client, or end it if it owes an answer."""
-        if self._owes or self._process.poll() is not None:
-            self.end()
-        else:
-            self._idle.append(self)
+        with self._reaping:
+            if self._owes or self._process.poll() is not None:
+                self.end()
+            else:
+                self._idle.append(self)
 
     def end(self) -> None:
         """End the program and its children."""
-        if self._process.poll() is None:
-            self._is_dismissed = True
-            os.killpg(self._process.pid, signal.SIGKILL)
-        self._process.wait()
+        with self._reaping:
+            if self._process.poll() is None:
+                self._is_dismissed = True
+                os.killpg(self._process.pid, signal.SIGKILL)
+            self._process.wait()
         self._errors.finish()
         for file in (self._process.stdin, self._process.stdout):
             assert file is not None

@@ -4,15 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import os
+import signal
 import sys
 from collections.abc import Callable, Coroutine
 from pathlib import Path
+from threading import Thread, current_thread
 
 import pytest
 
 from reprise.cluster.requests import BAD_REPLY, Reply
 from reprise.cluster.systems.system import Node
-from reprise.cluster.worlds.system.client_programs import _POOLS, end_clients, keep_errors
+from reprise.cluster.worlds.system.client_programs import (
+    _POOLS,
+    _ClientProgram,
+    end_clients,
+    keep_errors,
+)
 from reprise.cluster.worlds.system.connection import SystemConnection
 from reprise.commands.campaign.project.systems import load_system
 
@@ -196,3 +203,22 @@ def test_a_program_that_floods_its_output_without_a_newline_is_not_read_to_the_e
         assert "wrote a line that is no JSON object: xxx" in reply.message
 
     connected(tmp_path, "import os, time\nos.write(1, b'x' * 2**22)\ntime.sleep(100)", use)
+
+
+def test_two_threads_may_end_a_program_at_once(monkeypatch):
+    """The second must not reap it between the first one's look and its signal."""
+    kill_group = os.killpg
+    program = _ClientProgram(["sleep", "100"], [], None, None)
+    rival = Thread(target=program.end)
+
+    def kill_after_the_rival(group, number):
+        if current_thread() is not rival:
+            rival.start()
+            rival.join(0.2)
+        kill_group(group, number)
+
+    monkeypatch.setattr(os, "killpg", kill_after_the_rival)
+    program.end()
+    rival.join()
+
+    assert program._process.returncode == -signal.SIGKILL
