@@ -72,6 +72,11 @@ class Runs(msgspec.Struct, kw_only=True):
         """The ratio of all runs to those that could have shown the cause."""
         return self.total / (self.hits + self.clean) if self.hits else 1.0
 
+    @property
+    def have_passed(self) -> bool:
+        """Whether some have passed and none has failed, even if they prove little."""
+        return self.total > self.unknown and not (self.hits or self.other_causes or self.error)
+
     def add(self, lack: Lack | None) -> None:
         """Count a run that has not failed, which is clean only if it lacks no evidence."""
         self.unknown += lack == UNPROVEN

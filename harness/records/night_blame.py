@@ -41,6 +41,8 @@ class Origin(msgspec.Struct, frozen=True, kw_only=True):
     """Whether its own bisection has found `blame`. Otherwise the cure of another cause fits it."""
     not_cured_by: tuple[str, ...] = ()
     """Each `Blame.cure` after which it still shows."""
+    passes_without: tuple[str, ...] = ()
+    """The cures after all of which a few repeats of its run have passed."""
     hidden_by: tuple[Blame, ...] = ()
     """The earlier bugs with its signature, whose hunks are gone. Its bisection leaves these out."""
 

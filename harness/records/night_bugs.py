@@ -3,7 +3,8 @@
 One mistake shows as many causes, in many entries of a plan. These are its *symptoms*. They are
 joined only by evidence:
 
-* the revert of the same hunks cures them; or
+* the revert of the same hunks cures them;
+* one run shows both, and passes without the hunks of the known one; or
 * they came in the same night, and one run shows both. A bisection may refute that.
 
 One symptom *leads* its bug. Only that one is shrunk and measured, and its clean runs prove the fix
@@ -177,19 +178,32 @@ def _without_refuted(causes: Sequence[KnownCause]) -> list[KnownCause]:
 
 
 def _groups(causes: Sequence[KnownCause]) -> list[_Group]:
-    """Return the symptoms of each bug. The stronger evidence is used first."""
+    """Return the symptoms of each bug. The stronger evidence is used first.
+
+    A symptom that has joined a bug by a run brings that bug's cure to the others beside it.
+    """
     groups: list[_Group] = [[position] for position in range(len(causes))]
 
     def are_apart(one: _Group, other: _Group) -> bool:
         return any(_are_apart(causes[first], causes[second]) for first in one for second in other)
 
-    for is_evidence in (_have_one_bug, _have_one_cure, _share_a_run):
+    def pass_together(one: KnownCause, other: KnownCause) -> bool:
+        return passes_with(one, other) or passes_with(other, one)
+
+    def passes_with(cause: KnownCause, known: KnownCause) -> bool:
+        if not (cause.origin.passes_without and _is_in_run_of(known, cause)):
+            return False
+        blames = (causes[member].origin.blame for member in _group_of(causes.index(known), groups))
+        return any(blame and blame.cure in cause.origin.passes_without for blame in blames)
+
+    proofs = (_have_one_bug, _have_one_cure)
+    for is_evidence in (*proofs, pass_together, _share_a_run, pass_together):
         for position, cause in enumerate(causes):
             for earlier in range(position):
                 if not is_evidence(causes[earlier], cause):
                     continue
                 one, other = (_group_of(member, groups) for member in (earlier, position))
-                if one is other or (is_evidence is _share_a_run and are_apart(one, other)):
+                if one is other or (is_evidence not in proofs and are_apart(one, other)):
                     continue
                 groups.remove(other)
                 one += other
@@ -208,6 +222,11 @@ def _have_one_cure(one: KnownCause, other: KnownCause) -> bool:
     first, second = one.origin.blame, other.origin.blame
     are_open = "fixed" not in (one.state, other.state)
     return are_open and bool(first and second and first.cure and first.cure == second.cure)
+
+
+def _is_in_run_of(known: KnownCause, cause: KnownCause) -> bool:
+    are_open = cause.state in FAILING and known.state in FAILING and cause.entry == known.entry
+    return are_open and known.example.cause in cause.example.beside
 
 
 def _share_a_run(one: KnownCause, other: KnownCause) -> bool:
@@ -244,7 +263,8 @@ def _order_of_leads(cause: KnownCause, entries: Collection[str]) -> tuple[object
         cause.state == "accepted",
         not cause.example.can_run,
     )
-    return is_unfit, not is_lead, is_fixed, not cause.origin.is_bisected, order_of_study(cause)
+    is_unstudied = (not cause.origin.is_bisected, not cause.origin.not_cured_by)
+    return is_unfit, not is_lead, is_fixed, is_unstudied, order_of_study(cause)
 
 
 def _bug_of(

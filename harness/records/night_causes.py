@@ -353,6 +353,8 @@ class _EntryNight:
             )
         seen, last = sightings[-1]
         hashes = [observation.program.hash for _, observation in sightings]
+        if not {*hashes} <= {*cause.bad_programs}:  # a new bug may have this symptom too
+            cause = replace(cause, origin=replace(cause.origin, passes_without=()))
         consequences = [signature for seen, _ in sightings for signature in seen.consequences]
         cause = replace(
             cause,

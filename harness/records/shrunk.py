@@ -7,6 +7,7 @@ RUN/shrunk/
     shrink.json                      the original run and how it was shrunk; shrink.html is rendered
                                      from it
     rate.json                        how often a system fails with other seeds
+    rate-unshrunk.json               the same for RUN itself, only if that fails sooner
     answers.txt                      what was tried, so that an interrupted job can continue
 """
 
@@ -21,7 +22,7 @@ from reprise.harness.records.failure_cause import Cause, causes_of, followers_of
 from reprise.harness.store import NotARunFolder, RunFolder
 
 SHRUNK, TEST_FILE, _RATE_FILE = "shrunk", "test_shrunk.py", "rate.json"
-ABOUT_FILE = "shrink.json"
+ABOUT_FILE, _UNSHRUNK_RATE_FILE = "shrink.json", "rate-unshrunk.json"
 
 
 class FailureRate(msgspec.Struct, frozen=True):
@@ -33,6 +34,11 @@ class FailureRate(msgspec.Struct, frozen=True):
     def write(self, shrunk: RunFolder) -> None:
         """Store it with the shrunk run."""
         write_atomically(shrunk.path / _RATE_FILE, msgspec.json.encode(self))
+        (shrunk.path / _UNSHRUNK_RATE_FILE).unlink(missing_ok=True)
+
+    def write_for_unshrunk(self, shrunk: RunFolder) -> None:
+        """Store it as the rate before shrinking, which makes that run the `steadiest_run`."""
+        write_atomically(shrunk.path / _UNSHRUNK_RATE_FILE, msgspec.json.encode(self))
 
 
 def shrunk_run(run: RunFolder, cause: Cause | None = None) -> RunFolder:
@@ -60,13 +66,20 @@ def smallest_run(run: RunFolder, cause: Cause) -> RunFolder:
     return shrunk if shrunk.results.exists() else run
 
 
+def steadiest_run(run: RunFolder, cause: Cause) -> RunFolder:
+    """Return the `smallest_run`, unless `run` itself is known to fail sooner with other seeds."""
+    smallest = smallest_run(run, cause)
+    return run if (smallest.path / _UNSHRUNK_RATE_FILE).exists() else smallest
+
+
 def measured_rate(run: RunFolder, cause: Cause | None = None) -> FailureRate | None:
-    """Return the rate that shrinking has measured for `run`, which may be the shrunk run itself."""
-    for folder in (shrunk_run(run, cause).path, run.path):
+    """Return the rate that shrinking has measured for the `steadiest_run` of `run`, which may be a
+    shrunk run itself.
+    """
+    shrunk = shrunk_run(run, cause).path
+    for file in (shrunk / _UNSHRUNK_RATE_FILE, shrunk / _RATE_FILE, run.path / _RATE_FILE):
         with suppress(OSError, msgspec.MsgspecError):
-            return msgspec.json.decode(
-                (folder / _RATE_FILE).read_bytes(), type=prepared(FailureRate)
-            )
+            return msgspec.json.decode(file.read_bytes(), type=prepared(FailureRate))
     return None
 
 

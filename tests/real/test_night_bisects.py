@@ -154,6 +154,26 @@ def test_two_mistakes_of_one_run_get_two_cards_once_their_hunks_are_known(tmp_pa
     assert blamed == {"errors": ["One"], "counter": ["Two"]}
 
 
+def test_a_further_symptom_is_not_bisected_and_leaves_its_bug_with_the_hunks(tmp_path):
+    """One hunk has two symptoms in one run. Then another mistake keeps the second."""
+    checkout = Checkout(tmp_path, [*IN_CHECKPOINT, *TORN_WRITE])
+    checkout.night()
+    (checkout.folder / "bugs.h").write_text("#define TWICE\n#define TORN\n")
+    checkout.commit("Both")
+
+    lead, further = checkout.night()
+
+    assert [*bugs(checkout).values()] == [("new", "Both")]
+    assert (lead["cause"]["checker"], further["bisection"]) == ("counter", None)
+
+    (checkout.folder / "bugs.h").write_text("")
+    checkout.commit("Revert")
+    checkout.commit("Again", ("#ifdef TORN", "#ifndef TORN"))
+    checkout.night()
+
+    assert sorted(bugs(checkout).values()) == [("fixed", "Both"), ("new", "Again")]
+
+
 @pytest.mark.long("variants")
 def test_a_bug_that_is_older_than_the_last_green_night_is_traced_further_back(tmp_path):
     """The first night has missed it."""

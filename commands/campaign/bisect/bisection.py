@@ -34,29 +34,43 @@ def bisect(
     test: TestCommit,
     likely: Sequence[str] = (),
     older: Sequence[str] | None = None,
+    *,
+    checks_rate: bool = False,
 ) -> Bisection:
     """Return what is known when the bisection ends, also by its budget or by Ctrl-C.
 
     `ends` are the good commit and the bad one. See `Narrowing` for `likely` and `older`.
+
+    The cause may be rarer in old commits, as when a later bug has the same symptom. So a bisection
+    that `checks_rate` measures it again in the commit that it has found, and adds missing runs.
     """
     good, bad = ends
     result = Bisection()
     narrowing = Narrowing(history, ends, likely, older)
 
     def mark(clean_needed: int, commit: str) -> Mark:
-        result.tested.append(test(commit, clean_needed))
-        return result.tested[-1].mark
+        tested = test(commit, clean_needed)
+        result.tested[1:] = [*(old for old in result.tested[1:] if old.commit != commit), tested]
+        return tested.mark
 
     try:
         result.tested.append(first := test(bad, None))
         if first.mark != "bad":
             return Bisection(end="not shown", tested=result.tested)
-        needed = clean_runs_for_a_step(first.runs.rate, len(history.between([good], bad)))
+        commits = len(history.between([good], bad))
+        needed = clean_runs_for_a_step(first.runs.rate, commits)
         if is_worth_a_guess(first.runs, needed):
             guess = Narrowing(history, ends, likely, older)
             guess.run(lambda commit: test(commit, 1).mark)
             narrowing = Narrowing(history, ends, guess.first_bad, older)
         result.end = narrowing.run(partial(mark, needed))
+        while checks_rate and result.end == "found":
+            there = test(narrowing.candidates()[0], None).runs
+            if not there.hits or clean_runs_for_a_step(there.rate, commits) <= needed:
+                break
+            needed = clean_runs_for_a_step(there.rate, commits)
+            narrowing = Narrowing(history, ends, narrowing.first_bad, older)
+            result.end = narrowing.run(partial(mark, needed))
     except OutOfTime:
         result.end = "budget"
     except KeyboardInterrupt:

@@ -57,7 +57,7 @@ from reprise.harness.records.fix_evidence import (
     Lack,
 )
 from reprise.harness.records.project import Project
-from reprise.harness.records.shrunk import smallest_run
+from reprise.harness.records.shrunk import steadiest_run
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import open_run
@@ -78,6 +78,7 @@ class CommitRequest(msgspec.Struct, frozen=True, kw_only=True):
     jobs: int = 1
     """So many simulated runs are made at once."""
     clean_needed: int | None = None
+    runs_max: int | None = None
     earlier: Runs = msgspec.field(default_factory=Runs)
     """The runs that the commit has had before the time ended."""
     distinct: Sequence[Cause] = ()
@@ -87,6 +88,8 @@ class CommitRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     def is_answered_by(self, runs: Runs) -> bool:
         """Return whether the commit needs no further run."""
+        if self.runs_max is not None and runs.total >= self.runs_max:
+            return True
         if self.clean_needed is None:
             return is_rate_measured(runs)
         return mark_of(runs, self.clean_needed, self.runs_per_useful_run) is not None
@@ -239,7 +242,7 @@ def _repeats(request: SystemCommitRequest, failed: RunResult, folder: Path) -> G
     # In simulation, the very run that has failed shows a bad commit at once. But it was chosen
     # because it fails, so it would make a rate look too high.
     if scenario.simulated and request.clean_needed is not None:
-        seeded.insert(0, stored_scenario(job, smallest_run(run, request.cause)))
+        seeded.insert(0, stored_scenario(job, steadiest_run(run, request.cause)))
     del seeded[: request.earlier.total]
     if scenario.simulated:
         with closing(Threads(request.jobs)) as executor:

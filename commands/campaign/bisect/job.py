@@ -28,6 +28,7 @@ from reprise.commands.campaign.bisect.history import History, commit_range
 from reprise.commands.campaign.bisect.known_cures import (
     GuiltyChange,
     TriedCures,
+    taken_from,
     try_cures,
     without,
 )
@@ -130,7 +131,11 @@ def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
         test = partial(_test, order, tester)
         earlier_bugs = [GuiltyChange(clone.folder, blame) for blame in order.without]
         likely = [*dict.fromkeys(earlier.commit for earlier in order.likely if earlier.commit)]
-        result = bisect(history, ends, without(earlier_bugs, test), likely, order.older)
+        test_commit = without(earlier_bugs, test)
+        # The hunks need the rate in the guilty commit anyway.
+        result = bisect(
+            history, ends, test_commit, likely, order.older, checks_rate=order.with_hunks
+        )
         if result.end == "already there":
             result.obstacle = code_of_today(order)
             result.end = "skipped" if result.obstacle else result.end
@@ -139,9 +144,13 @@ def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
             alike = (
                 earlier.guilty_hunks for earlier in order.likely if earlier.commit == result.commit
             )
-            if order.known_rate:  # its user is in a hurry, and has just seen the parent pass
-                _share_runs_of_parent(order, clone.folder, result.commit, reverts)
-            test_hunks = without(_still_in(result.commit, earlier_bugs), test)
+            still_there = _still_in(result.commit, earlier_bugs)
+            # A simulation would only repeat those runs. Who knows the rate is in a hurry.
+            if order.known_rate or run.read_results().world == "sim":
+                parent = taken_from(history.parents(result.commit)[0], earlier_bugs)
+                reverted = taken_from(reverts.commit_without(reverts.edits), still_there)
+                _share_runs(tester, parent, reverted)
+            test_hunks = without(still_there, test)
             result.cure = cure_of(result.commit, reverts, test_hunks, next(filter(None, alike), ()))
     keeps_program = tomllib.loads(run.read_scenario()).get("keep_program", True)
     private = {*_paths_from(repository, subfolder, project.private).values()} if project else set()
@@ -169,6 +178,16 @@ def try_commit(order: BisectionOrder, commit: str, clean_needed: int) -> TestedC
     with testing_commits(order) as tester:
         other_bugs = [GuiltyChange(tester.clone.folder, blame) for blame in order.without]
         return without(other_bugs, partial(_test, order, tester))(commit, clean_needed)
+
+
+def look_at_commit(order: BisectionOrder, commit: str, count: int) -> Runs:
+    """Make up to `count` runs of `commit`, without the hunks that `order` names, whatever they
+    prove. Raises OutOfTime and UserMistake.
+    """
+    with testing_commits(order) as tester:
+        other_bugs = [GuiltyChange(tester.clone.folder, blame) for blame in order.without]
+        tester.request = replace(tester.request, runs_max=count)
+        return tester.test(taken_from(commit, other_bugs), count).runs
 
 
 def find_program(run: RunFolder, here: Path) -> tuple[Project | None, Path, Path]:
@@ -204,13 +223,10 @@ def _test(
         order.keep()
 
 
-def _share_runs_of_parent(
-    order: BisectionOrder, clone: Path, commit: str, reverts: Reverts
-) -> None:
-    """Let the runs of the parent count for `commit` without all its hunks, if that is the same."""
-    parent, reverted = History(clone).parents(commit)[0], reverts.commit_without(reverts.edits)
-    if parent in order.made and not git_text(clone, "diff-tree", parent, reverted):
-        order.made.setdefault(reverted, order.made[parent])
+def _share_runs(tester: CommitTester, tested: str, other: str) -> None:
+    """Let the runs of a `tested` commit count for an `other` one, if that has the same files."""
+    if tested in tester.made and not git_text(tester.clone.folder, "diff-tree", tested, other):
+        tester.made.setdefault(other, tester.made[tested])
 
 
 def _still_in(commit: str, changes: Sequence[GuiltyChange]) -> list[GuiltyChange]:

@@ -68,7 +68,7 @@ def without(changes: Sequence[GuiltyChange], test: TestCommit) -> TestCommit:
     """
 
     def test_without(commit: str, clean_needed: int | None) -> TestedCommit:
-        cured = _taken_from(commit, changes)
+        cured = taken_from(commit, changes)
         tested = test(cured, clean_needed)
         if tested.mark == "skip" and cured != commit:
             tested = test(commit, clean_needed)
@@ -102,7 +102,7 @@ def try_cures(commit: str, changes: Sequence[GuiltyChange], test: TestCommit) ->
     clean_needed = clean_runs_for_a_step(as_it_is.rate, len(changes))
 
     def test_without(reverted: Sequence[GuiltyChange]) -> TestedCommit:
-        return test(_taken_from(commit, reverted), clean_needed)
+        return test(taken_from(commit, reverted), clean_needed)
 
     without_all = test_without(changes)
     if without_all.mark == "bad":
@@ -123,8 +123,11 @@ def try_cures(commit: str, changes: Sequence[GuiltyChange], test: TestCommit) ->
     return TriedCures(innocent=innocent)
 
 
-def _taken_from(commit: str, changes: Sequence[GuiltyChange]) -> str:
-    """The order is fixed, so that the same changes give the same commit, whose runs are kept."""
+def taken_from(commit: str, changes: Sequence[GuiltyChange]) -> str:
+    """Return a commit like `commit` without these `changes`.
+
+    Their order is fixed, so that the same changes give the same commit, whose runs are kept.
+    """
     for change in sorted(changes, key=lambda change: (change.blame.commit, change.blame.hunks)):
         commit = change.taken_from(commit)
     return commit

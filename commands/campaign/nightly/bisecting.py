@@ -18,6 +18,7 @@ from reprise.cluster.systems.secrets_around import secrets_around
 from reprise.commands.campaign.bisect.job import (
     BisectionOrder,
     bisect_run,
+    look_at_commit,
     note_guilty_hunks,
     try_commit,
     try_known_cures,
@@ -50,6 +51,7 @@ from reprise.harness.records.night_causes import KnownCause
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import read_memory
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
+from reprise.harness.records.shrunk import steadiest_run
 from reprise.harness.store import RunFolder, open_run
 
 
@@ -145,8 +147,7 @@ class Bisections:
         names = ", ".join(other.bug for other in others)
         self._bar.say(f"{cause.entry}: trying the cure of {names} on {printable(cause.signature)}")
         try:
-            order, now_s = self.order_for(cause, own), time.monotonic()
-            order = replace(order, end_s=min(order.end_s, now_s + share * budget_s(self._plan)))
+            order = self._within(share, self.order_for(cause, own))
             tried = try_known_cures(order, commit, [*known])
         except OutOfTime:
             return False
@@ -159,13 +160,46 @@ class Bisections:
             )
             own.result, own.reason = replace(result, cure=cure, tested=[], confidence=None), ""
             note_origin(self._night, cause, replace(cause.origin, blame=tried.guilty))
-        elif tried.innocent:
-            refuted = {*cause.origin.not_cured_by, *(blame.cure for blame in tried.innocent)}
-            note_origin(self._night, cause, replace(cause.origin, not_cured_by=(*sorted(refuted),)))
-            if own.bad != commit:  # in that older commit, another bug may have had this symptom
-                own.basis = ""
         write_bisection(self._night.store, self._plan.name, cause, own)
+        if tried.innocent:
+            self._note_innocent(cause, tried.innocent)
         return True
+
+    def with_same_reproducer(
+        self, cause: KnownCause, others: Sequence[KnownCause]
+    ) -> list[KnownCause]:
+        """Return those of the `others` that are shown by the run that stands for `cause`."""
+
+        def reproducer(of: KnownCause) -> Path:
+            run = RunFolder(self._night.store / of.example.run)
+            return steadiest_run(run, of.example.cause).path
+
+        return [
+            other
+            for other in others
+            if other.example.run == cause.example.run and reproducer(other) == reproducer(cause)
+        ]
+
+    def look_behind(
+        self, causes: Sequence[KnownCause], known: Sequence[Blame], count: int, share: float
+    ) -> None:
+        """Repeat the reproducer that all `causes` share `count` times without the `known` bugs, for
+        at most this `share` of the time. Note which of them still show, or that it has passed.
+        """
+        first = causes[0]
+        self._bar.say(f"{first.entry}: repeating {first.example.run} without the known bugs")
+        try:
+            order = self._within(share, self.order_for(first, KeptBisection()))
+            order = replace(order, without=known, keep=ignore)
+            runs = look_at_commit(order, first.last_seen.commit.id, count)
+        except (HarnessError, OSError, OutOfTime):
+            return
+        cures = tuple(sorted(blame.cure for blame in known))
+        for cause in causes:
+            if runs.hits if cause is first else cause.example.cause in runs.other_causes:
+                self._note_innocent(cause, known)
+            elif runs.have_passed:
+                note_origin(self._night, cause, replace(cause.origin, passes_without=cures))
 
     def passes_without(self, cause: KnownCause, others: Sequence[Blame], clean_needed: int) -> bool:
         """Return whether the reproducer of `cause` has so many clean runs on tonight's commit, once
@@ -213,6 +247,20 @@ class Bisections:
             made=own.made,
             keep=partial(write_bisection, self._night.store, plan.name, cause, own),
         )
+
+    def _within(self, share: float, order: BisectionOrder) -> BisectionOrder:
+        end_s = time.monotonic() + share * budget_s(self._plan)
+        return replace(order, end_s=min(order.end_s, end_s))
+
+    def _note_innocent(self, cause: KnownCause, bugs: Sequence[Blame]) -> None:
+        """Note that `cause` still shows without these `bugs`."""
+        refuted = {*cause.origin.not_cured_by, *(blame.cure for blame in bugs)}
+        note_origin(self._night, cause, replace(cause.origin, not_cured_by=(*sorted(refuted),)))
+        own = self._kept(cause)
+        # In an older commit, one of these bugs may have had this symptom.
+        if own.basis and own.bad != cause.last_seen.commit.id:
+            own.basis = ""
+            write_bisection(self._night.store, self._plan.name, cause, own)
 
     def _bugs_in_the_way(self, cause: KnownCause) -> list[Blame]:
         """Return the other bugs that the commits of a bisection may have, and that are known not to

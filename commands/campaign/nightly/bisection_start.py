@@ -21,7 +21,7 @@ from reprise.harness.records.night_evidence import digest
 from reprise.harness.records.night_folder import nights_of
 from reprise.harness.records.night_memory import observations_of
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
-from reprise.harness.records.shrunk import smallest_run
+from reprise.harness.records.shrunk import steadiest_run
 from reprise.harness.store import RunFolder
 
 BUDGET_S: Final = 20 * 60.0
@@ -103,7 +103,7 @@ def begin_or_resume(
     """
     repository, scenario = (
         setting.repository,
-        smallest_run(run, cause.example.cause).read_scenario(),
+        steadiest_run(run, cause.example.cause).read_scenario(),
     )
     basis = digest([scenario, setting.build, setting.with_overlay, release()])
     last_end = kept.result.end if kept.result else ""

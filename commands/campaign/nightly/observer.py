@@ -53,7 +53,7 @@ from reprise.harness.records.night_sightings import (
 )
 from reprise.harness.records.project import read_project
 from reprise.harness.records.run_names import name_in_store
-from reprise.harness.records.shrunk import shrunk_for
+from reprise.harness.records.shrunk import shrunk_for, steadiest_run
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder, open_run
@@ -106,7 +106,8 @@ def reproducer_of(cause: KnownCause, stores: Sequence[Path]) -> RunFolder:
     """Return the reproducer from the first of `stores` that has it. Raises HarnessError."""
     folders = [store / cause.example.run for store in stores]
     run = open_run(next((folder for folder in folders if folder.exists()), folders[-1]))
-    return shrunk_for(run, cause.example.cause) or run
+    is_shrunk = shrunk_for(run, cause.example.cause)
+    return steadiest_run(run, cause.example.cause) if is_shrunk else run
 
 
 def never_the_program(step: PlanEntry, store: Path) -> list[Path]:

@@ -43,18 +43,23 @@ def note_origin(
 
 
 def check_blame(plan: NightPlan, night: NightFolder) -> None:
-    """Let each cause begin anew that still shows although its guilty hunks are gone."""
+    """Let each cause begin anew that still shows although its guilty hunks are gone.
+
+    One without hunks of its own has those of its bug.
+    """
     steps, memory = {step.name: step for step in plan.steps}, read_memory(night.store, plan.name)
+    leads = {cause.bug: cause for cause in memory.causes if cause.is_lead}
     lacks = cache(is_gone)
     for cause in filter(memory.fails_night, memory.causes):
-        blame, commit = cause.origin.blame, cause.last_seen.commit.id
+        traced = cause if cause.origin.blame else leads.get(cause.bug, cause)
+        blame, commit = traced.origin.blame, cause.last_seen.commit.id
         if not blame or blame.rewritten_by or cause.last_seen.night != night.path.name:
             continue
         # Without its run or its commit, nothing speaks against the blame.
         with suppress(HarnessError, OSError):
             repository = repository_of(cause, steps[cause.entry], night)
             # Lines that were edited before the bisection began have not fixed the bug.
-            bisected = read_bisection(night.store, plan.name, cause).bad or blame.commit
+            bisected = read_bisection(night.store, plan.name, traced).bad or blame.commit
             if lacks(repository, blame, commit) and not lacks(repository, blame, bisected):
                 note_lost_blame(night, cause, blame)
 

@@ -48,7 +48,7 @@ def shrink_cause(
     bar.say(f"{cause.entry}: shrinking {cause.example.run} for {printable(cause.signature)}")
     log = night.path / "shrink.txt"
     call = partial(shrink_run, run.path, plan.shrink_s, log, cause.signature)
-    if not succeeds_in_process(call, plan.shrink_s + SEARCH_GRACE_S):
+    if not succeeds_in_process(call, 2 * plan.shrink_s + SEARCH_GRACE_S):
         bar.say(f"{cause.entry}: not shrunk; see {log}")
 
 
@@ -68,6 +68,7 @@ def shrink_run(run: Path, budget_s: float, log: Path, cause: str = "") -> None:
         progress=no_progress,
         prepare=ignore,
         cause=cause,
+        compare_s=budget_s,
     )
     with saving_changed_files(run, "shrink", print):
         try:

@@ -26,6 +26,11 @@ from reprise.commands.campaign.run.storing import store_finished
 from reprise.commands.campaign.shrink.further_seeds import Outcomes, further_seeds, outcome_of
 from reprise.commands.campaign.shrink.result_folder import ShrunkFolder
 from reprise.commands.campaign.shrink.simulated import shrink_simulated
+from reprise.commands.campaign.shrink.steadiness import (
+    is_steady,
+    is_whole_run_steadier,
+    rates_in_equal_time,
+)
 from reprise.commands.campaign.systems.controlled_run import with_disk_control
 from reprise.commands.campaign.systems.repeats import (
     CHANGED_BUDGET_S,
@@ -45,7 +50,7 @@ from reprise.harness.checkers.run.disk_control import DiskControl
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.explanation import read_explanation
 from reprise.harness.records.failure_cause import Cause
-from reprise.harness.records.shrunk import shrunk_run, smallest_run
+from reprise.harness.records.shrunk import measured_rate, steadiest_run
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario, load_scenario
 from reprise.harness.store import RunFolder
@@ -211,12 +216,10 @@ def _try_further_seeds(
 
 
 def likeliest_to_fail(job: RepeatJob, cause: Cause) -> Scenario:
-    """Return the shrunk scenario, whose rate is known; else the run with its faults
-    written down.
-    """
-    shrunk = shrunk_run(job.run, cause)
-    if shrunk.results.exists():
-        return stored_scenario(job, shrunk)
+    """Return the scenario of the `steadiest_run`, with its faults written down."""
+    steadiest = steadiest_run(job.run, cause)
+    if steadiest.path != job.run.path:
+        return stored_scenario(job, steadiest)
     try:
         return recorded_failure(job.run, job.known, copy=job.copy).scenario
     except UserMistake:  # the faults of a user's own nemesis cannot be written down
@@ -225,7 +228,7 @@ def likeliest_to_fail(job: RepeatJob, cause: Cause) -> Scenario:
 
 def results_of_reproducer(run: RunFolder, cause: Cause) -> RunResult:
     """Return the results of the failure whose scenario `likeliest_to_fail` returns."""
-    return smallest_run(run, cause).read_results()
+    return steadiest_run(run, cause).read_results()
 
 
 def _other_outcomes(outcomes: Outcomes) -> str:
@@ -245,6 +248,12 @@ def shrink_exactly(job: RepeatJob, budget_s: float, jobs: int) -> Conclusion:
     starts = [stored_scenario(job, run) for run in (job.run, shrunk.run) if run.results.exists()]
     with job.progress("shrinking", 0) as bar:
         summary = shrink_simulated(failure, starts, budget_s=budget_s, jobs=jobs, progress=bar.at)
+    rate = measured_rate(shrunk.run)
+    if job.compare_s and not summary["interrupted"] and not (rate and is_steady(rate)):
+        scenarios = (failure.scenario, stored_scenario(job, shrunk.run))
+        rates = rates_in_equal_time(*scenarios, failure.cause, budget_s=job.compare_s, jobs=jobs)
+        if is_whole_run_steadier(*rates, is_complete=summary["complete"]):
+            rates[0].write_for_unshrunk(shrunk.run)
     return Conclusion.of_shrinking(summary, shrunk)
 
 

@@ -46,6 +46,8 @@ class RepeatJob(msgspec.Struct, frozen=True, kw_only=True):
     """The copy of the user's program that runs."""
     cause: str = ""
     """The signature to look for, see `chosen_cause`; by default that of the main cause."""
+    compare_s: float = 0.0
+    """The time after shrinking a simulated system in which to find its `steadiest_run`."""
 
 
 class ReplayInspection(msgspec.Struct, frozen=True, kw_only=True):

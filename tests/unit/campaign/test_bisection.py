@@ -125,6 +125,25 @@ def test_a_rare_cause_is_guessed_with_few_runs_and_then_proved_with_all(reposito
     assert deceiving or in_full == [1]
 
 
+def test_a_later_bug_that_makes_the_cause_frequent_gets_no_innocent_commit_blamed(repository):
+    """Commit 2 fails only in its tenth run, 3 to 6 by luck in their first, and 7 in each."""
+    history = History(repository)
+
+    def run(commit, needed):
+        number = int(history.subject(commit))
+        passes = number < 2 or (number == 2 and needed and needed < 10)
+        failing = Runs(hits=5) if number == 7 else Runs(hits=8, clean=52)
+        runs = Runs(clean=needed) if passes else failing
+        mark = mark_of(runs, needed or 1)
+        return bisection.TestedCommit(commit=commit, subject="", mark=mark, runs=runs, log="")
+
+    result = bisect(history, commit_range(repository, "HEAD~7", "HEAD"), run, checks_rate=True)
+
+    assert (result.end, [*result.candidates.values()]) == ("found", ["2"])
+    commits = [tested.commit for tested in result.tested]
+    assert len(commits) == len({*commits})
+
+
 @pytest.mark.parametrize(
     ("letters", "older", "end", "candidates"),
     [

@@ -58,6 +58,37 @@ def test_a_new_symptom_does_not_hide_in_the_runs_of_an_old_bug():
     assert night("b", "one:old one:young") == ["open one:old", "new one:young"]
 
 
+@pytest.mark.parametrize(
+    ("runs", "passes_without", "count"),
+    [
+        (["one:old one:young"], FIRST, 1),
+        (["one:old one:young"], SECOND, 2),
+        (["one:old", "one:young"], FIRST, 2),
+    ],
+)
+def test_it_joins_the_old_bug_if_their_run_passes_without_that(runs, passes_without, count):
+    """A few runs that pass are too little without a run that shows both."""
+    night = Nights()
+    night("a", "one:old", origins={"one:old": bisected(FIRST)})
+    origins = {"one:young": Origin(passes_without=(passes_without.cure,))}
+
+    assert len(night("b", *runs, origins=origins)) == count
+
+
+def test_a_run_that_has_passed_without_its_bug_says_nothing_of_a_later_program():
+    """A new bug may have the same symptom."""
+    night = Nights()
+    origins = {"one:a": bisected(FIRST), "one:b": Origin(passes_without=(FIRST.cure,))}
+    night("bad", "one:a one:b", origins=origins)
+
+    kept = []
+    for commit in ("bad", "later"):
+        night(commit, "one:a one:b")
+        kept.append(night.memory.causes[1].origin.passes_without)
+
+    assert kept == [(FIRST.cure,), ()]
+
+
 def test_a_further_symptom_with_the_same_cure_is_no_new_bug():
     """The bug keeps its name and its lead."""
     night = one_bug_in_two_entries()
