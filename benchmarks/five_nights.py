@@ -37,7 +37,7 @@ PLANS = {
         ENTRY.format(name=name, search=f'"{name}"', budget="15s")
         for name in ("registry", "lifecycle", "register")
     ),
-    "store": 'name = "night"\nshrink = "30s"\nbisect = "7m"\n'
+    "store": 'name = "night"\n'
     + ENTRY.format(name="store", search="true", budget="70s")
     + f'worlds = ["sim"]\nscenario = {{ system = "./{STORE}/system.py" }}\n',
 }
