@@ -71,6 +71,39 @@ def test_a_bug_outlives_a_rewrite_and_its_revert_uncovers_another(tmp_path):
     assert bugs(checkout) == {second: ("open", "Second"), first: ("fixed", "First")}
 
 
+def test_a_mistake_that_is_made_again_is_blamed_on_its_second_commit(tmp_path):
+    """No message names a revert, and the only green night lies before both."""
+    checkout = Checkout(tmp_path, IN_CHECKPOINT)
+    checkout.night()
+    checkout.commit("First", REPLAYS)
+    for edit in HARMLESS:
+        checkout.commit("Harmless", edit)
+    checkout.commit("Mend", REPLAYS[::-1])
+    checkout.commit("Again", REPLAYS)
+
+    checkout.night()
+
+    assert [*bugs(checkout).values()] == [("new", "Again")]
+
+
+@pytest.mark.long("variants")
+def test_a_reverted_bug_that_comes_back_under_the_signature_of_its_successor_is_traced(tmp_path):
+    """Its old hunks must not be taken out of tonight's commit."""
+    checkout = Checkout(tmp_path, IN_CHECKPOINT)
+    checkout.night()
+    checkout.commit("First", REPLAYS)
+    checkout.night()
+    checkout.commit("Second", FORGETS)
+    checkout.commit("Revert the first", REPLAYS[::-1])
+    checkout.night()
+    checkout.commit("Revert the second", FORGETS[::-1])
+    checkout.commit("Again", REPLAYS)
+
+    checkout.night()
+
+    assert [bug for bug in bugs(checkout).values() if bug[0] != "fixed"] == [("new", "Again")]
+
+
 @pytest.mark.long("variants")
 def test_a_bug_of_two_entries_is_bisected_once_and_fixed_as_a_whole(tmp_path):
     """The second entry only tries the cure of the first."""

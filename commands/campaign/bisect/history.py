@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 
@@ -51,6 +52,13 @@ class History:
     def descends_from(self, commit: str, older: str) -> bool:
         """Return whether `older` is an ancestor of `commit`, and another commit."""
         return older != commit and last_common_commit(self._folder, commit, older) == older
+
+    def edits_of(self, files: Collection[str], first: str, last: str) -> list[str]:
+        """Return the commits of the `line` after `first` that change these `files`."""
+        line = self.line(first, last)
+        options = ("rev-list", "--full-history", f"{first}..{last}", "--")
+        listed = git_text(self._folder, "--literal-pathspecs", *options, *files).split()
+        return sorted({*listed} & {*line}, key=line.index)
 
     def reverts_of(self, commit: str, last: str) -> list[str]:
         """Return the commits up to `last` whose message says that they revert `commit`."""

@@ -126,32 +126,13 @@ def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
     if code and has_changes(repository / subfolder / code):
         order.say(f"the uncommitted changes in {code} are not tested")
     with testing_commits(order) as tester:
-        clone, logs, history = tester.clone, tester.logs, History(tester.clone.folder)
-
-        test = partial(_test, order, tester)
-        earlier_bugs = [GuiltyChange(clone.folder, blame) for blame in order.without]
-        likely = [*dict.fromkeys(earlier.commit for earlier in order.likely if earlier.commit)]
-        test_commit = without(earlier_bugs, test)
-        # The hunks need the rate in the guilty commit anyway.
-        result = bisect(
-            history, ends, test_commit, likely, order.older, checks_rate=order.with_hunks
-        )
+        logs, folder = tester.logs, str(subfolder / code) if code else "."
+        result = _find_change(order, tester, ends, folder)
         if result.end == "already there":
             result.obstacle = code_of_today(order)
             result.end = "skipped" if result.obstacle else result.end
-        if order.with_hunks and result.commit:
-            reverts = Reverts(clone.folder, result.commit, str(subfolder / code) if code else ".")
-            alike = (
-                earlier.guilty_hunks for earlier in order.likely if earlier.commit == result.commit
-            )
-            still_there = _still_in(result.commit, earlier_bugs)
-            # A simulation would only repeat those runs. Who knows the rate is in a hurry.
-            if order.known_rate or run.read_results().world == "sim":
-                parent = taken_from(history.parents(result.commit)[0], earlier_bugs)
-                reverted = taken_from(reverts.commit_without(reverts.edits), still_there)
-                _share_runs(tester, parent, reverted)
-            test_hunks = without(still_there, test)
-            result.cure = cure_of(result.commit, reverts, test_hunks, next(filter(None, alike), ()))
+        while later := _find_return(order, tester, result, ends[1], folder):
+            result = later
     keeps_program = tomllib.loads(run.read_scenario()).get("keep_program", True)
     private = {*_paths_from(repository, subfolder, project.private).values()} if project else set()
 
@@ -207,6 +188,53 @@ def note_guilty_hunks(run: RunFolder, cause: Cause, result: Bisection) -> None:
         add_to_explanation(
             run_path, guilty_hunks=known | {cause.signature.words: result.guilty_hunks}
         )
+
+
+def _find_change(
+    order: BisectionOrder, tester: CommitTester, ends: tuple[str, str], folder: str
+) -> Bisection:
+    """Bisect between the `ends`, and then the hunks below `folder` if `order` asks for them."""
+    clone, test = tester.clone.folder, partial(_test, order, tester)
+    history = History(clone)
+    other_bugs = [GuiltyChange(clone, blame) for blame in order.without]
+    likely = [*dict.fromkeys(earlier.commit for earlier in order.likely if earlier.commit)]
+    test_commit = without(other_bugs, test)
+    # The hunks need the rate in the guilty commit anyway.
+    result = bisect(history, ends, test_commit, likely, order.older, checks_rate=order.with_hunks)
+    if not (order.with_hunks and result.commit):
+        return result
+    reverts = Reverts(clone, result.commit, folder)
+    alike = (earlier.guilty_hunks for earlier in order.likely if earlier.commit == result.commit)
+    still_there = _still_in(result.commit, other_bugs)
+    # A simulation would only repeat the parent's runs. Who knows the rate is in a hurry.
+    if order.known_rate or order.run.read_results().world == "sim":
+        parent = taken_from(history.parents(result.commit)[0], other_bugs)
+        reverted = taken_from(reverts.commit_without(reverts.edits), still_there)
+        _share_runs(tester, parent, reverted)
+    test_hunks = without(still_there, test)
+    result.cure = cure_of(result.commit, reverts, test_hunks, next(filter(None, alike), ()))
+    return result
+
+
+def _find_return(
+    order: BisectionOrder, tester: CommitTester, found: Bisection, bad: str, folder: str
+) -> Bisection | None:
+    """If the bug that was `found` has been fixed before `bad`, bisect what has brought it back."""
+    if not (found.commit and found.guilty_hunks):
+        return None
+    blame = Blame(commit=found.commit, hunks=tuple(hunk.place for hunk in found.guilty_hunks))
+    files = {hunk.file for hunk in found.guilty_hunks}
+    edits = History(tester.clone.folder).edits_of(files, found.commit, bad)
+    for removal in GuiltyChange(tester.clone.folder, blame).removals_among(edits):
+        if removal == bad:
+            continue
+        later = _find_change(replace(order, older=None), tester, (removal, bad), folder)
+        # After a mere rewrite the bug is still there. A commit that cannot run tells nothing.
+        if later.end != "already there" and not (
+            later.end == "skipped" and removal in later.candidates
+        ):
+            return later
+    return None
 
 
 def _test(

@@ -43,6 +43,11 @@ class GuiltyChange:
         without = self._reverts.later_commit_without(commit, self._edits)
         return without == commit or (not without and bool(self.blame.hunks))
 
+    def removals_among(self, commits: Sequence[str]) -> list[str]:
+        """Return those of the later `commits` with which it has gone, the last one first."""
+        is_gone = [False, *map(self.is_gone_from, commits)]
+        return [commit for at, commit in enumerate(commits) if is_gone[at + 1] > is_gone[at]][::-1]
+
 
 def is_gone(repository: Path, blame: Blame, commit: str) -> bool:
     """Return `GuiltyChange.is_gone_from` for the user's `repository`. Raises UserMistake."""

@@ -243,7 +243,7 @@ class Bisections:
             reach=reach_from_environment(os.environ),
             say=ignore,
             older=earlier_commits(plan, self._night.store, cause),
-            without=cause.origin.hidden_by,
+            without=self._bugs_before(cause),
             made=own.made,
             keep=partial(write_bisection, self._night.store, plan.name, cause, own),
         )
@@ -262,6 +262,11 @@ class Bisections:
             own.basis = ""
             write_bisection(self._night.store, self._plan.name, cause, own)
 
+    def _bugs_before(self, cause: KnownCause) -> list[Blame]:
+        """Return the earlier bugs with its signature, but none whose lines have come back."""
+        earlier = cause.origin.hidden_by
+        return [blame for blame in earlier if blame.rewritten_by or self._is_gone(cause, blame)]
+
     def _bugs_in_the_way(self, cause: KnownCause) -> list[Blame]:
         """Return the other bugs that the commits of a bisection may have, and that are known not to
         be behind `cause`. They could end its runs first, or show the same symptom.
@@ -277,7 +282,7 @@ class Bisections:
             for blame in recent
             if blame.cure in cause.origin.not_cured_by or self._is_gone(cause, blame)
         ]
-        return [*dict.fromkeys([*cause.origin.hidden_by, *innocent])]
+        return [*dict.fromkeys([*self._bugs_before(cause), *innocent])]
 
     def _has_outlived(self, cause: KnownCause, blame: Blame, bad: str, repository: Path) -> bool:
         """Return whether `blame` belongs to an older bug with the symptom of `cause`, which has
