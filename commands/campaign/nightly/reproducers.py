@@ -62,11 +62,20 @@ USELESS_RUNS_MAX, USELESS_SIMULATED_RUNS_MAX = 10, 60
 """A reproducer is given up for the night if its first runs all prove nothing. A shrunk one may
 need a timing that only one seed in five has, and simulated runs are cheap enough to wait for that.
 """
+HIDDEN_RUNS_MIN, HIDDEN_RUNS_PER_CLEAN_RUN = 6, 4
 
 
 def has_rate(hits: int, runs: int) -> bool:
     """Return whether these runs are enough to measure a rate."""
     return hits >= RATE_HITS or runs >= RATE_RUNS_MAX
+
+
+def is_hidden(failed_otherwise: int, clean: int) -> bool:
+    """Return whether other bugs end so many runs of a reproducer that more would waste the time.
+
+    The night then repeats it without their hunks.
+    """
+    return failed_otherwise >= HIDDEN_RUNS_MIN + HIDDEN_RUNS_PER_CLEAN_RUN * clean
 
 
 def needs_more_runs(cause: KnownCause, tonight: Sample, *, is_seen: bool) -> bool:
@@ -182,6 +191,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             is_seen = self._shows((yield Work.FAILED_SEED, original), cause)
         sample = self.observer.reproduced[cause.signature]
         seed = max(repeatable.seed, cause.reproducer.last_seed)
+        failed_otherwise = 0
         while needs_more_runs(cause, sample, is_seen=is_seen):
             seed += 1
             record, lack = yield from _fresh_seed(replace(repeatable, seed=seed), cause, failed)
@@ -196,11 +206,16 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             clean = not (lack or may_hide)
             sample = with_run(sample, seed, is_hit=is_hit, is_clean=clean)
             self.observer.reproduced[cause.signature] = sample
-        if sample.runs and not (is_seen or sample.clean):
+            failed_otherwise += bool(record.causes) and not clean
+            if not is_seen and is_hidden(failed_otherwise, sample.clean):
+                break
+        is_useless = not sample.clean or is_hidden(failed_otherwise, sample.clean)
+        if sample.runs and is_useless and not is_seen:
             reason: str = lack or "another cause may hide it"
             if record.causes:
                 reason = record.causes[0].words
-            self.observer.problems[cause.signature] = f"{sample.runs} runs proved nothing: {reason}"
+            useless = sample.runs - sample.clean
+            self.observer.problems[cause.signature] = f"{useless} runs proved nothing: {reason}"
 
     def _attempts(self, cause: KnownCause, run: RunFolder) -> tuple[Attempt, Scenario]:
         """Return the `run` that has failed, and the scenario that repeats it with other seeds."""

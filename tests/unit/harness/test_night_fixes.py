@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from reprise.commands.campaign.nightly import proving_fixes
+from reprise.commands.campaign.nightly.reproducers import is_hidden
 from reprise.harness.records.night_blame import Blame, Origin
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.scenario import Scenario
@@ -44,3 +45,14 @@ def test_an_open_cause_with_a_commit_gets_half_of_the_time_once_the_program_has_
     proving_fixes.prove_fixes(plan, night, bar, time.monotonic())
 
     assert [0 < time_s <= 50 for time_s in times_s] == [True] * is_tried
+
+
+@pytest.mark.parametrize(
+    ("failed_otherwise", "clean", "expected"),
+    [(5, 0, False), (6, 0, True), (47, 1, True), (30, 10, False)],
+)
+def test_one_clean_run_among_many_that_other_bugs_end_is_no_reason_to_go_on(
+    failed_otherwise, clean, expected
+):
+    """Without the hunks of these bugs, a few runs prove the fix."""
+    assert is_hidden(failed_otherwise, clean) is expected
