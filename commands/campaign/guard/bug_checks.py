@@ -139,7 +139,9 @@ class BugChecks:
 
     def _judge_one(self, cause: KnownCause) -> Judgement:
         judgement = self._judge.judge(cause, self._known_as(cause))
-        if judgement.state == "unknown" and time.monotonic() >= self._judge.end_s:
+        # It may be another symptom of the guilty bug, so only hunks of its own make it a second.
+        is_unproved = judgement.state in ("unknown", "new") and not judgement.cure
+        if is_unproved and time.monotonic() >= self._judge.end_s:
             return Judgement("not tested", "it shows too, and was not tested on the base")
         return judgement
 

@@ -55,6 +55,18 @@ def test_each_symptom_of_a_fixed_bug_is_tested_on_the_base(monkeypatch, nights):
     assert result == (["back"], {"lost": "fixed", "stale": "fixed"})
 
 
+def test_no_second_bug_is_claimed_once_there_is_no_time_for_its_hunks(monkeypatch):
+    """The first may have the symptom that another bug once had."""
+    nights = Nights()
+    nights("c1", "one:lost", "one:stale")
+    nights("c2", clean=["one:lost", "one:stale"])
+    monkeypatch.setattr(bug_checks, "_AFTER_A_FAILURE_S", 0.0)
+
+    states, _ = guarded(monkeypatch, nights, "one:lost one:stale", {"lost": "new", "stale": "new"})
+
+    assert sorted(states) == ["back", "not tested"]
+
+
 def test_a_bug_that_is_back_on_the_base_speaks_for_its_other_symptoms(monkeypatch, nights):
     """The night that has seen its return has met only its lead."""
     nights("c2", clean=["one:lost"])
