@@ -62,19 +62,24 @@ def assert_run_opens(run):
 
 
 def assert_night_opens(night):
-    stored, plan = stored_in(night.path), night.path.parent.name
-    failed = {entry["name"] for entry in stored["entries"] if entry["grade"] == "failed"}
-    causes = read_memory(night.store, plan).causes
-    listed = newest_causes(night.store, plan)
+    stored = stored_in(night.path)
 
     assert night.read_results()["counts"] == stored["counts"]
     assert len(night.progress().outcomes) == len(stored["entries"])
-    assert {cause.entry for cause in causes if cause.state != "accepted"} == failed
-    assert all((night.store / cause.example.run).is_dir() for cause in causes)
-    assert len(listed.causes if listed else ()) == len(stored.get("causes", ()))
     assert {*reprise.load_nights(night.store).entry} == {
         entry["name"] for entry in stored["entries"]
     }
+
+
+def assert_memory_opens(newest):
+    stored, plan = stored_in(newest.path), newest.path.parent.name
+    failed = {entry["name"] for entry in stored["entries"] if entry["grade"] == "failed"}
+    causes = read_memory(newest.store, plan).causes
+    listed = newest_causes(newest.store, plan)
+
+    assert {cause.entry for cause in causes if cause.state != "accepted"} == failed
+    assert all((newest.store / cause.example.run).is_dir() for cause in causes)
+    assert len(listed.causes if listed else ()) == len(stored.get("causes", ()))
 
 
 @pytest.mark.parametrize("name", ARCHIVES)
@@ -90,6 +95,8 @@ def test_an_archive_opens_whole_with_its_verdicts_and_is_not_changed(name, tmp_p
 
     for folder in nights:
         assert_night_opens(NightFolder(folder))
+    for plan in store.glob("nights/*/"):
+        assert_memory_opens(NightFolder(max(plan.glob("*/"))))
     for folder in others:
         if (folder / "scenario.toml").exists():
             assert_run_opens(RunFolder(folder))
@@ -199,3 +206,16 @@ def test_a_night_goes_on_from_the_memory_of_release_0_2_0(tmp_path):
     assert "error" not in night.read_results()["counts"]
     assert {json.loads(file.read_text())["format"] for file in written} == {FORMAT}
     assert hashes(store).items() >= before.items()
+
+
+def test_the_memory_of_release_0_3_0_has_its_open_bug_and_its_fixed_one(tmp_path):
+    """Each keeps its name, and the open one its guilty commit."""
+    store = unpacked_store("50e8cba0", tmp_path)
+
+    bugs = {bug.name: bug for bug in read_memory(store, "small").bugs}
+
+    assert {name: bug.state for name, bug in bugs.items()} == {
+        "ivory-goose": "fixed",
+        "bold-fox": "new",
+    }
+    assert "Do not sync" in str(bugs["bold-fox"].blame)
