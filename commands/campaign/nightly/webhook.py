@@ -14,7 +14,11 @@ import httpx
 TIMEOUT_S = 10.0
 
 _DISCORD = re.compile(r"/api(/v\d+)?/webhooks/\d+/[^/]+(/slack)?/?")
-_DISCORD_CHARACTERS_MAX = 2000
+_DISCORD_BYTES_MAX = 2000
+_BYTES_MAX, _LINES_MAX = 4000, 100
+"""Rocket.Chat refuses more than 5,000 characters, and its address looks like any other. Teams drops
+a message above 28 kB, which has the text twice, and a block for each line.
+"""
 _TEAMS = re.compile(r".*/workflows/[^/]+/triggers/[^/]+/paths/invoke/?")
 _BAD_ADDRESS = (
     "the address of the webhook, or of the proxy, is not valid; correct it, "
@@ -46,11 +50,9 @@ def post_summary(address: str, summary: str) -> str:
 
 def _message(path: str, summary: str) -> dict[str, Any]:
     """Return the body for the chat whose webhooks have such a `path`."""
-    summary = _harmless(summary)
-    if _DISCORD.fullmatch(path):
-        if len(summary) > _DISCORD_CHARACTERS_MAX:
-            more = f"\n(cut: the summary has {len(summary):,} characters)"
-            summary = summary[: _DISCORD_CHARACTERS_MAX - len(more)] + more
+    is_discord = _DISCORD.fullmatch(path)
+    summary = _cut(_harmless(summary), _DISCORD_BYTES_MAX if is_discord else _BYTES_MAX)
+    if is_discord:
         return {"text": summary, "content": summary, "allowed_mentions": {"parse": []}}
     if _TEAMS.fullmatch(path):
         lines = [line for line in summary.splitlines() if line.strip()]
@@ -61,6 +63,18 @@ def _message(path: str, summary: str) -> dict[str, Any]:
         attachment = {"contentType": "application/vnd.microsoft.card.adaptive", "content": card}
         return {"text": summary, "type": "message", "attachments": [attachment]}
     return {"text": summary}
+
+
+def _cut(summary: str, bytes_max: int) -> str:
+    """Return the beginning of a long `summary`. However a chat counts, no text has more characters
+    than bytes.
+    """
+    lines = summary.splitlines()
+    if len(summary.encode()) <= bytes_max and len(lines) <= _LINES_MAX:
+        return summary
+    note = f"\n(cut: the summary has {len(summary):,} characters)"
+    beginning = "\n".join(lines[:_LINES_MAX]).encode()[: bytes_max - len(note)]
+    return beginning.decode(errors="ignore") + note
 
 
 def _harmless(text: str) -> str:

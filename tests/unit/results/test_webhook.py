@@ -130,6 +130,24 @@ def test_discord_gets_at_most_2000_characters(chat, end):
 
 
 @pytest.mark.parametrize(
+    "summary",
+    ["x" * 9000, "a\n" * 3000, '"' * 9000, "\U0001f4a5" * 3000],
+    ids=["long", "many-lines", "escapes", "wide"],
+)
+@pytest.mark.parametrize("path", ["/hooks/1/token", "/workflows/a/triggers/b/paths/invoke"])
+def test_no_post_is_too_long_for_rocket_chat_or_teams(chat, path, summary):
+    """The first counts the characters of JavaScript, and the second the bytes of the message."""
+    host, posts = chat
+    post_summary(f"http://{host}{path}", summary)
+    [(_, _, body)] = posts
+
+    assert len(body["text"].encode("utf-16-le")) // 2 <= 5000
+    assert len(json.dumps(body, ensure_ascii=False).encode()) < 28_000
+    assert body["text"].startswith(summary[:100])
+    assert "(cut: " in body["text"]
+
+
+@pytest.mark.parametrize(
     "path", ["/hooks/1", "/api/webhooks/12/token", "/workflows/a/triggers/b/paths/invoke"]
 )
 def test_the_log_of_a_node_mentions_nobody_and_hides_no_link(chat, path):
