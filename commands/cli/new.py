@@ -40,6 +40,8 @@ def system(name: str) -> None:
     NAME.py starts and calls your database. NAME_server.py is a small database to try it with.
     """
     _write(name, {"system.py": "{}.py", "server.py": "{}_server.py"})
+    # The files get committed, so only the output says where the manual lies on this machine.
+    click.echo(with_installed_pages("for the manual, see docs/systems.md"))
     click.echo(f"try: {CALLED} run register --system ./{name}.py")
 
 
@@ -51,6 +53,7 @@ def workload(name: str) -> None:
     NAME.py has its operations and their checker.
     """
     _write(name, {"workload.py": "{}.py"})
+    click.echo(with_installed_pages("for the manual, see docs/workloads.md"))
     click.echo(f"try: {CALLED} run ./{name}.py --system ./mydb.py")
 
 
@@ -108,7 +111,7 @@ def _write(name: str, files: dict[str, str]) -> None:
             raise UserMistake(f"{path} exists already")
     type_name = "".join(word[:1].upper() + word[1:] for word in name.split("_"))
     for template, path in targets.items():
-        text = with_installed_pages(template.read_text(encoding="utf-8"))
+        text = template.read_text(encoding="utf-8")
         text = text.replace("NewName", type_name).replace("new_name", name)
         path.write_text(text.replace("new-name", name), encoding="utf-8")
         click.echo(f"wrote {path}")

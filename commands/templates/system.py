@@ -2,7 +2,7 @@
 
     reprise run register --system ./new_name.py
 
-For the system, see docs/systems.md.
+For the system, see docs/systems.md of Reprise.
 For its client, see docs/systems.md#clients.
 """
 

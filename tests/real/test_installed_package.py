@@ -251,14 +251,16 @@ def test_a_type_checker_sees_our_types_and_the_projects(python: Path, project: P
 
 
 def test_the_package_names_only_what_it_has(installation: Path, tmp_path: Path) -> None:
-    """Help and templates lead to pages that exist, and list no command of a checkout."""
+    """Help leads to pages that exist, and lists no command of a checkout. A template, which gets
+    committed, has no path of this machine.
+    """
     program = installation / "venv" / "bin" / "reprise"
     overview = run(program, "--help", folder=tmp_path)
-    run(program, "new", "system", "mydb", folder=tmp_path)
-    template = (tmp_path / "mydb.py").read_text()
+    written = run(program, "new", "system", "mydb", folder=tmp_path)
 
+    assert str(installation) not in (tmp_path / "mydb.py").read_text()
     assert not re.search(r"(?m)^  (test|fetch) ", overview)
-    for text in (overview, run(program, "search", "--help", folder=tmp_path), template):
+    for text in (overview, run(program, "search", "--help", folder=tmp_path), written):
         pages = re.findall(r"[^\s(]*docs/\S+\.md", text)
         assert pages
         assert [page for page in pages if not (tmp_path / page).is_file()] == []
