@@ -63,15 +63,12 @@ def scenario_from_file(scenario: Scenario, path: Path, instead: str | None = Non
     value.
 
     A system's file is found beside the scenario, and paths in its options are relative to it.
-    If the system `instead` is to run it, the number of nodes is that one's. Raises UserMistake.
+    If the system `instead` is to run it, the defaults are that one's. Raises UserMistake.
     """
     scenario = stored_in_place(scenario, path)
     system = found_system(scenario.system, path.parent)
-    subject = subject_of(system)
+    subject = subject_of(system if instead is None else instead)
     defaults = subject.file_defaults()
-    if instead is not None:
-        subject = subject_of(instead)
-        defaults = {**defaults, "nodes": subject.usual_size(subject.default_world)["nodes"]}
     given = read_toml(path) if defaults else {}
     missing = {field: value for field, value in defaults.items() if field not in given}
     options = subject.with_whole_paths(scenario.options, path.parent)

@@ -21,6 +21,7 @@ from reprise.commands.campaign.project.systems import (
 from reprise.commands.campaign.subjects.catalogue import scenario_from_file
 from reprise.commands.campaign.systems.validation import found_system
 from reprise.commands.cli import main
+from reprise.commands.cli.call_arguments import checked_scenario
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario
 from reprise.harness.toml_writer import dumps
@@ -203,6 +204,19 @@ def test_an_option_without_a_default_must_be_given(given: dict[str, Any], messag
     """Only its type is known."""
     with pytest.raises(UserMistake, match=message):
         with_options(load_system("maelstrom"), given)
+
+
+def test_a_scenario_file_without_a_system_gets_the_defaults_of_the_one_that_runs_it(tmp_path):
+    """So the command and `reprise.run` both start real processes."""
+    system = written(tmp_path, "mydb.toml", TOML)
+    file = Path(written(tmp_path, "short.toml", 'workload = "set"'))
+
+    of_command = scenario_from_file(Scenario(workload="set"), file, system)
+    of_python = checked_scenario(scenario=file, system=system)
+
+    assert of_command.world == "local"
+    for field in ("world", "nodes", "rate", "concurrency", "time_limit_s"):
+        assert getattr(of_command, field) == getattr(of_python, field)
 
 
 def test_a_scenario_file_of_a_system_may_be_short(tmp_path: Path) -> None:
