@@ -25,6 +25,7 @@ from reprise.cluster.backtraces import (
     is_caught,
 )
 from reprise.cluster.log_record import LogRecord, plain_text, read_record
+from reprise.cluster.masking.active_masks import cut_to, masked
 from reprise.cluster.random_tokens import without_tokens
 
 MESSAGE_MAX = 240
@@ -135,7 +136,8 @@ def error_line_of(output: str, *, counts_caught: bool = False) -> str:
     the program has caught and logged outweighs the lines after it.
     """
     output = without_ignored(output)
-    rows = [plain_text(row[:_LINE_MAX]).rstrip() for row in output.splitlines()[-_LINES_MAX:]]
+    last = output.splitlines()[-_LINES_MAX:]
+    rows = [plain_text(cut_to(row, _LINE_MAX)).rstrip() for row in last]
     rows = _REASONS.sub(": ", "\n".join(filter(None, rows))).splitlines()
     lines = _before_the_abort([*_weighed(rows)]) or [_line(row.strip()) for row in rows]
     if crash := _first_of_last_crashes(lines):
@@ -363,7 +365,8 @@ def _steady(
     line: str, nodes: Collection[str], *, keeps_tokens: bool, most: int = MESSAGE_MAX
 ) -> str:
     names = "|".join(map(re.escape, sorted(filter(None, nodes), key=len, reverse=True)))
-    line = plain_text(line[:_LINE_MAX]).strip()
+    # Without its digits or its folders, a secret would not be found any more.
+    line = plain_text(masked(line)[:_LINE_MAX]).strip()
     # One prefix may hide another, as when a wrapper logs the line of its child.
     for _ in range(_ROUNDS_MAX):
         message = read_record(line).message or line

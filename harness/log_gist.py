@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from reprise.cluster.error_line import MESSAGE_MAX, tells_of_trouble
 from reprise.cluster.log_record import fields_of, read_record
+from reprise.cluster.masking.active_masks import masked
 
 GIST_MAX: Final = MESSAGE_MAX * 3 // 2
 _LINE_MAX: Final = 20_000
@@ -32,7 +33,7 @@ class _Clause(NamedTuple):
 
 def gist(line: str) -> str:
     """Return `line` as people should see it. A short one of plain text stays as it is."""
-    line = line[:_LINE_MAX]
+    line = masked(line)[:_LINE_MAX]
     message, fields = read_record(line).message or line, fields_of(line)
     if not fields:
         return line if len(line) <= MESSAGE_MAX else reason_in(message)

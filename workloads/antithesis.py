@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, cast
 
+from reprise.cluster.masking.active_masks import cut_to
 from reprise.cluster.systems.compose.antithesis import EVENTUALLY, FIRST, FOLDER, LAST, UNDER_FAULTS
 from reprise.cluster.systems.compose.deployment import Templates
 from reprise.cluster.worlds.tape import Stream
@@ -124,7 +125,8 @@ class _Commands:
         self._begun[name] = self._begun.get(name, True) and code is not None
         if code is None:
             return operation.completed("info", error=output, node=node)
-        error = f"exit code {code}: {output[:_WORDS_MAX]}".removesuffix(": ") if code else ""
+        words = cut_to(output, _WORDS_MAX)
+        error = f"exit code {code}: {words}".removesuffix(": ") if code else ""
         return operation.completed(
             "fail" if code else "ok", {EXIT_CODE: code}, error=error, node=node
         )

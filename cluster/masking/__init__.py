@@ -5,10 +5,14 @@
 `standard_variables`  the harmless variables of shells, tools and CI runners
 `variables`           which values of a shell or of a file of variables are masked
 `mask`                finds them in text and bytes, however they are spelt
-`active_masks`        the masks of the run under way, for the code that reads output
+`active_masks`        the masks of the run under way
+`records`             masks the findings, the history and the trace of that run
 ====================  ======================================================================
 
-Output is masked where it is read, before it is shortened and becomes an event or a finding. So a
-stored run and its replay have the same causes. Programs write their logs and disks themselves;
-`cluster.worlds.masked_folder` masks those when the nodes have ended.
+Code that decides gets real text, so that no verdict depends on the user's shell. Text is masked
+when it is stored or shown: the records of a run once they are checked, and the logs and disks that
+programs write themselves when the nodes have ended (`cluster.worlds.masked_folder`).
+
+Code that cuts text short, or reduces it to a signature, prepares it for showing. It masks first,
+because nobody could find what is left of a secret afterwards.
 """

@@ -1,7 +1,7 @@
 """The process-wide registry of the current run's *masks*, which replace passwords and other secrets
-with stars. All code that reads the output of a program or a client passes it through `masked`.
+with stars. Code that stores or shows the output of a program passes it through `masked`.
 
-The masks belong to the process, because output is read in many threads, by functions that know no
+The masks belong to the process, because that happens in many threads, in functions that know no
 run.
 """
 
@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import re
 import zlib
-from collections.abc import Hashable
-from contextlib import suppress
+from collections.abc import Hashable, Iterator
+from contextlib import contextmanager, suppress
 
-from reprise.cluster.masking.mask import Mask
+from reprise.cluster.masking.mask import Mask, Secrets
 
 _DEFLATED = re.compile(rb"\x78[\x01\x5e\x9c\xda]")
 """The header of zlib, which may follow a short one of the program."""
@@ -31,16 +31,38 @@ def lift(owner: Hashable) -> None:
     _masks.pop(owner, None)
 
 
+@contextmanager
+def in_force(secrets: Secrets) -> Iterator[None]:
+    """Apply the mask of `secrets` during the block."""
+    owner = object()
+    if any(secrets):
+        put_in_force(owner, secrets.mask())
+    try:
+        yield
+    finally:
+        lift(owner)
+
+
+def masks_in_force() -> list[Mask]:
+    """Return the masks that apply now. Another thread may add or lift one at any time."""
+    return [*_masks.values()]
+
+
 def masked(text: str) -> str:
     """Return `text` without secrets. Call this before shortening it: half a secret is not found."""
-    for mask in [*_masks.values()]:
+    for mask in masks_in_force():
         text = mask.text(text)
     return text
 
 
+def cut_to(text: str, length: int) -> str:
+    """Return `text`, or its masked beginning if it has more than `length` characters."""
+    return text if len(text) <= length else masked(text)[:length]
+
+
 def masked_head(data: bytes, size: int) -> bytes:
     """Return the first `size` bytes of `data` without secrets, even one that they cut in two."""
-    for mask in [*_masks.values()]:
+    for mask in masks_in_force():
         data = mask.data(bytes(data[: size + mask.reach_bytes]))
     return bytes(data[:size])
 

@@ -8,7 +8,8 @@ import json
 import re
 import sys
 from base64 import b64encode
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import cached_property
 from typing import NamedTuple
 from urllib.parse import quote, quote_plus
 
@@ -23,6 +24,8 @@ _ORDINARY = re.compile(
     r"|read|write|value|info|error|fatal|panic|fail(?:ed)?|assert(?:ion)?|invalid|timeout",
     re.IGNORECASE,
 )
+_LIKE_A_NAME = re.compile(r"[a-z]+(?:[-_ ][a-z]+){,2}[-_]?\d{,3}")
+"""How Reprise and its users call nodes, faults and counts."""
 _BEFORE_A_PASSWORD = re.compile(
     rb"""(?:(?:(?i:pass(?:word|wd)?|pwd?|secret)|_TOKEN|_KEY|_AUTH)\\?["']? ?[=:] ?"""
     rb"""|(?i:password(?: is)?|requirepass|masterauth|-pass|-secret|-token| -a)["',]* +"""
@@ -66,11 +69,17 @@ def is_ordinary(secret: str) -> bool:
     return bool(_ORDINARY.fullmatch(secret))
 
 
+def _may_be_a_name(secret: str) -> bool:
+    return is_ordinary(secret) or bool(_LIKE_A_NAME.fullmatch(secret))
+
+
 class Mask:
     """An ordinary secret is masked only where a password is expected, any other everywhere."""
 
-    def __init__(self, secrets: Iterable[str]) -> None:
-        given = sorted({secret for secret in secrets if secret.strip()})
+    def __init__(
+        self, secrets: Iterable[str], is_ordinary: Callable[[str], bool] = is_ordinary
+    ) -> None:
+        self._secrets = given = sorted({secret for secret in secrets if secret.strip()})
         self._ordinary = [_encoded(secret) for secret in given if is_ordinary(secret)]
         spellings = [
             form for secret in given if not is_ordinary(secret) for form in _spellings(secret)
@@ -79,6 +88,11 @@ class Mask:
         self.is_empty = not given
         self.reach_bytes = max(map(len, spellings), default=0) + _CONTEXT_BYTES
         """So many bytes on both sides of a place decide whether it is masked."""
+
+    @cached_property
+    def outside_quotes(self) -> Mask:
+        """The mask for Reprise's own words, to which a secret is ordinary if it may be a name."""
+        return Mask(self._secrets, _may_be_a_name)
 
     def text(self, text: str) -> str:
         """Return `text` with `STARS` for each secret."""

@@ -13,6 +13,7 @@ from functools import cache
 from json import loads
 from typing import TYPE_CHECKING, Any, Final
 
+from reprise.cluster.masking.active_masks import cut_to
 from reprise.cluster.systems.replies import decoding
 from reprise.cluster.systems.system import Fail, Missing, Node
 
@@ -103,7 +104,7 @@ class HttpClient:
             return self._result_of(
                 reply, incarnation, _rows(reply) if lines else _json_lines(reply)
             )
-        message = f"{method} {path}: {reply.status_code} {reply.text[:_BODY_SHOWN]}"
+        message = f"{method} {path}: {reply.status_code} {cut_to(reply.text, _BODY_SHOWN)}"
         if reply.status_code not in self.refusals:
             raise UnknownOutcome(message)
         raise Missing(message) if reply.status_code in self.missing else Fail(message)
@@ -172,7 +173,8 @@ def _decoded(reply: httpx.Response) -> Any:
     except ValueError:
         if is_whole:
             return reply.text
-    raise UnknownOutcome(f"the reply has no length, and is no JSON: {reply.text[:_BODY_SHOWN]!r}")
+    body = cut_to(reply.text, _BODY_SHOWN)
+    raise UnknownOutcome(f"the reply has no length, and is no JSON: {body!r}")
 
 
 @cache

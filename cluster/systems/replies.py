@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from reprise.cluster.decoding import prepared
+from reprise.cluster.masking.active_masks import masked
 
 _SHOWN_MAX = 200
 _UNDECODABLE = (
@@ -111,4 +112,4 @@ def _shortened(text: str) -> str:
     text = text.encode(errors="backslashreplace").decode()
     if len(text) <= _SHOWN_MAX:
         return text
-    return f"{text[:_SHOWN_MAX]}... ({len(text):,} characters)"
+    return f"{masked(text)[:_SHOWN_MAX]}... ({len(text):,} characters)"

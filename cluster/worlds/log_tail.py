@@ -1,13 +1,10 @@
-"""Reads the end of a program's log with its secrets masked, and finds the line that states the
-error.
-"""
+"""Reads the end of a program's log, and finds the line that states the error."""
 
 import os
 from pathlib import Path
 
 from reprise.cluster.backtraces import LoggedCrash
 from reprise.cluster.error_line import error_and_crash, error_line_of
-from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.raft_lines import without_events
 
 _TAIL_BYTES = 4096
@@ -22,7 +19,7 @@ def log_tail(log: Path, start: int = 0, size_max: int = _TAIL_BYTES) -> str:
     with log.open("rb") as file:
         size = file.seek(0, os.SEEK_END)
         file.seek(max(start, size - size_max))
-        return without_events(masked(file.read().decode(errors="replace"))).strip()
+        return without_events(file.read().decode(errors="replace")).strip()
 
 
 def error_in(log: Path, start: int = 0) -> str:

@@ -33,7 +33,7 @@ OF_A_RUN = ("*.log", "nodes")
 
 
 class RunSecrets:
-    """The secrets of the run in `folder`. They are masked in what is read, until `close`."""
+    """The secrets of the run in `folder`. They are masked in what is shown, until `close`."""
 
     def __init__(
         self, folder: Path, *, is_guarded: bool, patterns: Sequence[str] = OF_A_RUN
@@ -85,7 +85,7 @@ class RunSecrets:
 
 @contextmanager
 def masking(folder: Path, secrets: Secrets, patterns: Sequence[str]) -> Iterator[RunSecrets]:
-    """Mask what the block reads and raises, and after it the files in `folder` that match
+    """Mask what the block shows and raises, and after it the files in `folder` that match
     `patterns`.
     """
     with closing(RunSecrets(folder, is_guarded=bool(patterns), patterns=patterns)) as known:

@@ -20,6 +20,7 @@ from typing import BinaryIO
 import msgspec
 
 from reprise.cluster.decoding import prepared
+from reprise.cluster.masking.records import masked_record
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.operation import Operation
 from reprise.harness.history.paired import HistoryInvalid, place_of
@@ -116,7 +117,7 @@ class HistoryJournal:
     def _flush(self) -> None:
         assert self._file is not None
         chunk = self.operations[self._written :]
-        self._file.write(_encode_lines(chunk))
+        self._file.write(_encode_lines(masked_record(chunk)))
         self._file.flush()
         self._written += len(chunk)
         if self._clock is not None:

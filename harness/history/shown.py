@@ -6,6 +6,7 @@ import re
 from itertools import islice
 from typing import Any, Final
 
+from reprise.cluster.masking.active_masks import masked
 from reprise.harness.history.values import Tagged, thawed
 
 LINE_MAX: Final = 2_000
@@ -33,7 +34,7 @@ def brief(value: Any) -> str:
     """Return ``repr(value)``, without the middle if it is long."""
     if isinstance(value, str):
         return repr(_cut(value, VALUE_MAX))
-    text, end = repr(shortened(value)), VALUE_MAX // 2
+    text, end = masked(repr(shortened(value))), VALUE_MAX // 2
     return text if len(text) <= VALUE_MAX else f"{text[:end]} ... {text[-end:]}"
 
 
@@ -47,7 +48,7 @@ def short_lines(text: str) -> str:
 def _cut(text: str, length: int) -> str:
     if len(text) <= length:
         return text
-    end = length // 4
+    text, end = masked(text), length // 4
     return f"{text[:end]} ... ({len(text) - 2 * end:,} characters left out) ... {text[-end:]}"
 
 

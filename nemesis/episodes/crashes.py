@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from msgspec.structs import replace
 
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.raft_lines import without_events
 from reprise.cluster.worlds.disks.file_kinds import is_of_kind
 from reprise.cluster.worlds.event_watch import EventWatch
@@ -66,6 +67,7 @@ class Crashes:
                 records, (lines, _) = world.disk_records(node, record), world.log_lines(node, byte)
                 # Events have planned faults, and each set of fields would be a kind of line here.
                 lines = without_events("\n".join(lines)).split("\n")
+                lines = [*map(masked, lines)]  # the patterns that it learns are stored
                 self.learned.see(before, records, lines, now_ns - since_ns)
                 if before not in (START, REJOIN):
                     self.replaced += sum(
@@ -194,7 +196,7 @@ class Crashes:
         line = self._new_line(node, self._pattern, self._log_positions)
         if line:
             await self._faults.stop([node], self._how)
-        return line and f"log line {line[:200]!r}"
+        return line and f"log line {masked(line)[:200]!r}"
 
     async def _fired_at_event(self, node: str) -> str:
         disks, is_running = cast("DiskCrashes", self._world), self._faults.world.running(node)

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any
 
-from reprise.cluster.masking.active_masks import masked, masked_head
+from reprise.cluster.masking.active_masks import cut_to, masked_head
 from reprise.cluster.trace import Asserted, AssertionsUnread
 from reprise.cluster.worlds.assertion_writes import AssertionWrite
 
@@ -106,7 +106,7 @@ def _assertion(line: bytes) -> dict[str, Any] | None:
         source_line = f"{location['file']}:{location.get('begin_line') or 0}"
     shown = json.dumps(details, ensure_ascii=False, separators=(",", ":")) if details else ""
     return {
-        "message": masked(_legible(assertion["message"])),
+        "message": _legible(assertion["message"]),
         "rule": _rule(assertion),
         "outcome": "declared"
         if not assertion["hit"]
@@ -114,7 +114,7 @@ def _assertion(line: bytes) -> dict[str, Any] | None:
         if assertion["condition"]
         else "false",
         "place": _legible(source_line),
-        "details": _legible(masked(shown)[:_SHOWN_MAX]),
+        "details": _legible(cut_to(shown, _SHOWN_MAX)),
     }
 
 

@@ -11,7 +11,6 @@ from queue import SimpleQueue
 from threading import Thread
 from typing import Any
 
-from reprise.cluster.masking.active_masks import mask_error
 from reprise.cluster.systems.missing_library import with_remedy
 
 
@@ -78,10 +77,7 @@ async def call(thread: CallThread, function: Callable[..., Any], *arguments: Any
                 return await function(*arguments)
             result = await thread.run(lambda: function(*arguments))
             return await result if inspect.isawaitable(result) else result
-    except Exception as error:
-        mask_error(error)
-        raise
-    except (asyncio.CancelledError, KeyboardInterrupt, GeneratorExit):
+    except (Exception, asyncio.CancelledError, KeyboardInterrupt, GeneratorExit):
         raise
     except BaseException as error:  # noqa: BLE001 - the event loop would end without a word
         message = (

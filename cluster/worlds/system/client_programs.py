@@ -32,7 +32,7 @@ from threading import RLock
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from reprise.cluster.masking.active_masks import masked_head
+from reprise.cluster.masking.active_masks import cut_to, masked_head
 from reprise.cluster.systems.client_errors import BrokenClientProgram
 from reprise.cluster.systems.replies import BadReply
 from reprise.cluster.systems.system import Fail, Node, Service, System
@@ -218,7 +218,7 @@ class _ClientProgram:
         lines = lines[named[-1] if named else -1 :]
         if len(lines) > _SHOWN_LINES:
             lines[_SHOWN_LINES - 1 : -1] = ["..."]
-        return "; ".join(lines)[:_SHOWN_BYTES] or "it wrote no error"
+        return cut_to("; ".join(lines), _SHOWN_BYTES) or "it wrote no error"
 
 
 class _Pool:

@@ -17,7 +17,6 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.requests import (
     BAD_REPLY,
     FAILED_ASSERT,
@@ -111,9 +110,7 @@ class SystemConnection:
         except BadReply as reply:
             self._succeeded(began_ns)  # the node serves, so nothing need wait for it
             self._forget()
-            return unknown(
-                BAD_REPLY, f"{self.node} answered with what nobody wrote: {masked(str(reply))}"
-            )
+            return unknown(BAD_REPLY, f"{self.node} answered with what nobody wrote: {reply}")
         except Fail as failure:
             if self._has_moved(self._node.nodes):
                 self._forget()
@@ -125,9 +122,7 @@ class SystemConnection:
             self._raise_defect(error)
             if isinstance(error, AssertionError) and self._is_clients_own(error):
                 frame = traceback.extract_tb(error.__traceback__)[-1]
-                return unknown(
-                    FAILED_ASSERT, _one_line(error) if error.args else masked(f"{frame.line}")
-                )
+                return unknown(FAILED_ASSERT, _one_line(error) if error.args else f"{frame.line}")
             code = type(error).__name__
             return unknown(code if is_explained(error) else UNCAUGHT + code, _one_line(error))
 
@@ -204,5 +199,5 @@ async def _close(system: System, close: Any) -> None:
 
 def _one_line(error: BaseException) -> str:
     """Return the error as one line."""
-    text = " ".join(masked(str(error)).split())
+    text = " ".join(str(error).split())
     return text or type(error).__name__

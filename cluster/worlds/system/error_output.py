@@ -9,8 +9,6 @@ from pathlib import Path
 from threading import Lock, Thread
 from typing import IO
 
-from reprise.cluster.masking.active_masks import masked
-
 _BLOCK_BYTES = 1 << 16
 """How much is collected before it is written, so that programs do not mix their stack traces; and
 how much of the end is searched for a reason.
@@ -33,7 +31,7 @@ class ErrorOutput:
         """Write what the program has left, and return the end of its output."""
         self._thread.join(_END_S)
         self._write()
-        return masked(self._last.decode(errors="replace"))
+        return self._last.decode(errors="replace")
 
     def _copy(self) -> None:
         with self._pipe:

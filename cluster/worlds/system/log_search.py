@@ -11,7 +11,7 @@ from typing import BinaryIO, NamedTuple
 
 from reprise.cluster.backtraces import UNCAUGHT, LoggedCrash, announces_uncaught, crashes_by_row
 from reprise.cluster.error_line import announced_error
-from reprise.cluster.masking.active_masks import masked
+from reprise.cluster.masking.active_masks import cut_to, masked
 from reprise.cluster.systems.log_errors import LOG_ERRORS
 
 BLOCK_BYTES = 1 << 20
@@ -85,12 +85,9 @@ def find_matches(log: BinaryIO, end: int, patterns: Sequence[str]) -> Iterator[M
                 found |= _matches(lines, word.decode(), chosen)
         crashes = crashes_by_row(plain.decode(errors="replace")) if found else {}
         for number in sorted(found):
-            whole = masked(lines[number])[:_ERROR_MAX]
-            following = masked("\n".join(lines[number + 1 : number + _FOLLOWING])).split("\n")
-            error = announced_error([whole, *following]) or whole
-            if crash := crashes.get(number):
-                crash = LoggedCrash(masked(crash.error), masked(crash.place))
-            yield Match(found[number], "" if error == found[number] else error, crash)
+            whole = cut_to(lines[number], _ERROR_MAX)
+            error = announced_error([whole, *lines[number + 1 : number + _FOLLOWING]]) or whole
+            yield Match(found[number], "" if error == found[number] else error, crashes.get(number))
 
 
 def skip_to(log: BinaryIO, end: int) -> None:
@@ -151,7 +148,9 @@ def _matches(
 
 
 def _shortened(line: str, start: int) -> str:
-    """Return a part of `line` that shows the match at `start`, without secrets."""
+    """Return a part of `line` that shows the match at `start`."""
+    if len(line) <= _LINE_MAX:
+        return line
     line, start = masked(line), len(masked(line[:start]))
     if len(line) <= _LINE_MAX or start < _LINE_MAX // 2:
         return line[:_LINE_MAX]

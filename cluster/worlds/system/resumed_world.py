@@ -19,7 +19,6 @@ from uuid import UUID
 import msgspec
 from msgspec.structs import replace
 
-from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.trace import Backtrace, Event, Logged, Reported, Started
 from reprise.cluster.worlds.disks.crash_images.image_files import write_image
 from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
@@ -99,9 +98,8 @@ class ResumedWorld(SystemWorld):
         self._crashed, self._lay_out = crashed, lay_out
         self.member_record.is_known = False
         self.program, self._progress.first_start_ns = crashed.program, crashed.first_start_ns
-        self.secrets = Secrets()
-        """Most such runs are thrown away. Whoever keeps one must mask its folder with these."""
-        self._secrets = RunSecrets(self._folder, is_guarded=False, patterns=())
+        # Most such runs are thrown away. Whoever keeps one must mask its folder with `secrets`.
+        self._masks = RunSecrets(self._folder, is_guarded=False, patterns=())
 
     async def up(self) -> None:
         """Give the nodes their files. The nemesis starts them, as after any crash."""
@@ -141,10 +139,6 @@ class ResumedWorld(SystemWorld):
             for event in super().trace()
             if event.node in self.nodes or not isinstance(event, Logged | Backtrace)
         ]
-
-    def _mask(self, secrets: Secrets) -> None:
-        super()._mask(secrets)
-        self.secrets = self._secrets.known
 
     def _restore(self, slot: NodeSlot, node: CrashedNode) -> None:
         host = self._hosts.hosts[slot.name]

@@ -127,7 +127,8 @@ class SystemWorld(WithoutReferenceMethods):
         self.failover_ns = round(system.failover_timeout_s * 1e9)
         self.client_nodes = client_nodes(system, own)
         self._first_versions = [*first_versions] or [*self.versions[:1]] * own
-        self._secrets = RunSecrets(folder, is_guarded=True)
+        self.secrets = Secrets()
+        self._masks = RunSecrets(folder, is_guarded=True)
         self._has_clients = True
         self._client_assertions = ClientAssertions(folder / "client-assertions")
         self.signals = RunSignals()
@@ -238,7 +239,7 @@ class SystemWorld(WithoutReferenceMethods):
 
     def run(self, main: Coroutine[Any, Any, None]) -> None:
         """See `WallTimeline`. However it ends, its errors, logs and disks are masked."""
-        with closing(self._secrets), library_logs_in(self._folder / "clients.log"):
+        with closing(self._masks), library_logs_in(self._folder / "clients.log"):
             try:
                 self._timeline.run(main)
             except BaseException as error:
@@ -338,7 +339,8 @@ class SystemWorld(WithoutReferenceMethods):
         return nodes
 
     def _mask(self, secrets: Secrets) -> None:
-        self._secrets.add(secrets)
+        self.secrets = self.secrets.joined(secrets)
+        self._masks.add(secrets)
 
     def _first_secrets(self) -> Secrets:
         return secrets_of_system(self.system)
@@ -554,7 +556,7 @@ class SystemWorld(WithoutReferenceMethods):
         def show(at_look: Callable[[Look], None]) -> None:
             time_ns = self.now_ns()
             views = tuple(views_of(names, self.slots.pids(), self.slots.addresses(), self.now_ns))
-            at_look(Look(time_ns=time_ns, nodes=views, secrets=self._secrets.known))
+            at_look(Look(time_ns=time_ns, nodes=views, secrets=self.secrets))
 
         if self.at_look is not None:
             await asyncio.to_thread(show, self.at_look)

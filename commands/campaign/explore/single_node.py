@@ -17,6 +17,7 @@ import msgspec
 
 from reprise.cluster.backtraces import LoggedCrash
 from reprise.cluster.error_line import is_error, rough_line, without_particulars
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.systems.secrets_around import secrets_of_start
 from reprise.cluster.systems.services import variables_for_commands
 from reprise.cluster.systems.system import Node, System
@@ -155,7 +156,8 @@ class SingleNode:
         return msgspec.structs.replace(symptom, rough_message=rough, place=location)
 
     def _symptom(self, message: str, error: str) -> Symptom:
-        return Symptom(message, error, log=log_tail(self._host.log, self._log_start))
+        log = log_tail(self._host.log, self._log_start)
+        return Symptom(masked(message), error, log=masked(log))
 
     def _failure(self) -> tuple[str, LoggedCrash | None]:
         has_ended = not self._host.is_running
@@ -177,7 +179,11 @@ class SingleNode:
 
     async def _must_write(self, size: int) -> None:
         number, self._system.value_bytes = len(self._acknowledged), size
+        deadline = time.monotonic() + self._system.timeout_s
         times, problem = await self._write(number, SLOWER)
+        while problem and time.monotonic() < deadline:  # a busy node may refuse any request
+            await asyncio.sleep(READY_INTERVAL_S)
+            times, problem = await self._write(number, SLOWER)
         self._system.value_bytes = 0
         if problem:
             raise WorldFailed(f"a write without any fault failed: {problem}")
@@ -335,7 +341,7 @@ class SingleNode:
 
 
 def _with_log(problem: str, line: str) -> str:
-    return f"{problem}; its log: {shortened(line)}" if line else problem
+    return f"{problem}; its log: {shortened(masked(line))}" if line else problem
 
 
 def _has(client: Any, *methods: str) -> bool:

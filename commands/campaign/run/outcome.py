@@ -1,10 +1,13 @@
 """The last steps of a test in any world: `judge_run` runs the checkers on the history and the
 trace, and returns a `Finished` run with its verdict. `store_run` writes that to a run folder.
+
+The checkers see the run as it was. A `Finished` run gets stored and shown, so it has no secrets.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from heapq import merge
 from pathlib import Path
 from types import MappingProxyType
@@ -14,8 +17,10 @@ import msgspec
 
 from reprise.cluster.entry_writes import WritesByIncarnation
 from reprise.cluster.ledger import LedgerPart
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.masking.recognition import is_generated
+from reprise.cluster.masking.records import masked_record
 from reprise.cluster.masking.written import without_passwords
 from reprise.cluster.trace import Backtrace, Event, Fault, Reported
 from reprise.cluster.worlds.masked_folder import mask_folder
@@ -26,10 +31,11 @@ from reprise.commands.campaign.project.masked_copies import is_closed
 from reprise.commands.campaign.run.shared_plan import PlannedTest
 from reprise.commands.campaign.run.stages import CHECKERS, report_stage
 from reprise.harness.checkers.acceptance import EVERY_CAUSE, MASKED, Acceptance
-from reprise.harness.checkers.checker import Checker, Run, Valid
+from reprise.harness.checkers.checker import Checker, Run, Valid, Verdict
 from reprise.harness.checkers.composition import compose_checkers
 from reprise.harness.checkers.run.cut_off import Unfinished
 from reprise.harness.checkers.run.fired_faults import fired_faults
+from reprise.harness.checkers.traits import Traits
 from reprise.harness.code_version import environment
 from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import Operation
@@ -115,10 +121,10 @@ def judge_run(
         run,
         stimuli=plan.test.stimuli,
         harness_facts=journal.facts,
-        harness_error=journal.first_error,
+        harness_error=masked(journal.first_error),
         acceptance=acceptance or Acceptance(scenario.accept),
         explain=explain,
-        annotate=annotate,
+        annotate=partial(_as_shown, annotate),
     )
     finished = Finished(
         scenario=_for_replays(scenario, judgement.valid),
@@ -134,15 +140,20 @@ def judge_run(
             bug=scenario.bug,
             compat=scenario.compat,
             environment=environment(),
-            notes=[[time_ns, text] for time_ns, text in journal.notes],
-            faults_struck=msgspec.to_builtins(fired_faults(run)),
+            notes=[[time_ns, masked(text)] for time_ns, text in journal.notes],
+            faults_struck=masked_record(msgspec.to_builtins(fired_faults(run))),
             **about_the_run,
         ),
-        history=journal.operations,
-        trace=_as_stored(trace, raft_events),
+        history=masked_record(journal.operations),
+        trace=masked_record(_as_stored(trace, raft_events)),
         draws=draws,
     )
     return _with_accepted(finished)
+
+
+def _as_shown(annotate: Annotate | None, verdict: Verdict, traits: Traits) -> Verdict:
+    """Mask a verdict before its findings get their signatures, which are stored and compared."""
+    return masked_record(annotate(verdict, traits) if annotate else verdict)
 
 
 def _as_stored(trace: Sequence[Event], raft_events: Sequence[Reported]) -> list[Event]:

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from reprise.cluster.masking.active_masks import in_force
 from reprise.cluster.masking.written import without_passwords
 from reprise.cluster.systems.compose.deployment import deployment_in
 from reprise.cluster.systems.secrets_around import secrets_of_system
@@ -47,6 +48,17 @@ def judge_system(
     fingerprint: str = "",
 ) -> Finished:
     """Judge what was `observed` and `seen` of `run`; a simulated one has a `fingerprint`."""
+    with in_force(observed.secrets):
+        return _judged(run, plan, observed, seen, fingerprint)
+
+
+def _judged(
+    run: ResolvedRun,
+    plan: SystemPlan,
+    observed: Observed,
+    seen: Sequence[SeenNode],
+    fingerprint: str,
+) -> Finished:
     system = run.system
     if observed.raft_events:
         plan = msgspec.structs.replace(plan, test=with_raft_checkers(plan.test, run))

@@ -19,6 +19,7 @@ from typing import Any
 
 import msgspec
 
+from reprise.cluster.masking.records import masked_record
 from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.cluster.systems.services import all_nodes, methods_at, stores_of
 from reprise.cluster.systems.system import Node, System
@@ -55,6 +56,8 @@ _TIMEOUT_NS = 10_000_000_000
 _ATTEMPTS = 20
 _ATTEMPTS_S = 10.0
 """No further attempt begins after this time."""
+_ROUNDS = 5
+"""A busy store may refuse any request, so a call without an effect gets so many chances."""
 _QUEUE_MAX = 1000
 """A queue with more elements is not emptied."""
 _KEY = itertools.count(1_000_000)
@@ -289,12 +292,12 @@ def lint_system(
             rest = has - own
             known = [name for name, probe in METHODS.items() if rest >= {name, *probe.needs}]
             unchecked.extend(sorted({*METHODS} & rest - {*known}))
-            found.extend(
-                await lint_client(system, world.places(), known, network, has, promises=promises)
-            )
+            nodes = world.places()
+            verdicts = await lint_client(system, nodes, known, network, has, promises=promises)
+            found.extend(masked_record(verdicts))
             write = partial(_change_something, system, world.places(), known)
             if take_events and (events := await lint_events(world, write)):
-                take_events(events)
+                take_events(masked_record(events))
         finally:
             await world.down()
 
@@ -325,7 +328,7 @@ async def _lint_hooks(
     optional = {*has} & {"local_state", "members", "newest_revision"}
     for method in (*sorted(optional), *system.maintenance):
         failure = f"maintenance names {method}, but the client has no such method"
-        for node in nodes if method in has else ():
+        for node in [*nodes] * _ROUNDS if method in has else ():
             with closing(SystemConnection(system, node, lambda _began_ns: None)) as connection:
                 reply = await connection.invoke(method, (), _TIMEOUT_NS)
             # A `members` that needs arguments serves something else, and no run relies on it.
@@ -361,6 +364,20 @@ class _Method:
             return MethodLint(self._method, 0, 0, "", str(failure))
 
     async def _lose_all(self) -> MethodLint:
+        """Raises ClientFails."""
+        lost: list[LostReply] = []
+        for _ in range(_ROUNDS):
+            lost += await self._lose_each()
+            if any(call.effects for call in lost):
+                break
+            await self._require_effect()
+        problem = problem_of(lost) or await self._problem_with_drawn_values()
+        if self._probe.takes_id and not problem:
+            problem = await self._problem_with_repeat()
+        confirmed = sum(bool(call.effects) for call in lost)
+        return MethodLint(self._method, len(lost), confirmed, problem)
+
+    async def _lose_each(self) -> list[LostReply]:
         """Lose one reply after the other. Raises ClientFails."""
         lost: list[LostReply] = []
         for number in range(1, REPLIES_MAX + 1):
@@ -373,13 +390,7 @@ class _Method:
             if confirms:
                 waited = await self._lose(number, closes=False)
                 lost += [waited] if waited else []
-        confirmed = sum(bool(call.effects) for call in lost)
-        if not confirmed:
-            await self._require_effect()
-        problem = problem_of(lost) or await self._problem_with_drawn_values()
-        if self._probe.takes_id and not problem:
-            problem = await self._problem_with_repeat()
-        return MethodLint(self._method, len(lost), confirmed, problem)
+        return lost
 
     async def _problem_with_repeat(self) -> str:
         """Send a request twice, the second time from a new client."""

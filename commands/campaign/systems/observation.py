@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 
 from reprise.cluster.effects import EFFECTS
+from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.trace import Event, Fault, Reported
 from reprise.cluster.worlds.file_tree import has_bytes
 from reprise.cluster.worlds.network.packet_queue import REPORTED_GAPS
@@ -57,6 +58,8 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     """If it was cut off: the acknowledged work that was not done."""
     spent_ms: dict[str, int] = {}
     """In real time: see `cluster.worlds.time_spent.SPENT`."""
+    secrets: Secrets = Secrets()
+    """The history and the trace may have them, and what is stored of these must not."""
 
 
 def limits_of_faults(world: SystemWorld) -> list[str]:

@@ -192,6 +192,7 @@ class SystemTestbed(Testbed[Result_co]):
             wait=self._last_wait if is_cut_off else longest,
             overdue=overdue_work(world) if is_cut_off else "",
             spent_ms=world.signals.spent.totals_ms(world.first_start_ns) if is_timed else {},
+            secrets=world.secrets,
         )
 
 

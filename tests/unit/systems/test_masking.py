@@ -123,8 +123,9 @@ def test_output_is_masked_before_it_is_shortened_and_after_it_is_searched(tmp_pa
 
     [found] = find_matches(io.BytesIO(text), len(text), ["horse"])
 
-    assert [found.line, log_tail(log), log_excerpt(log)] == ["panic: " + "***" * 50] * 3
-    assert not found.error
+    assert [found.line, log_excerpt(log)] == ["panic: " + "***" * 50] * 2
+    assert log_tail(log) == text.decode().strip(), "rules decide by it, so it is real"
+    assert masked(found.error) == found.line
     assert masked_head(text, 12) == b"panic: *****"
 
 

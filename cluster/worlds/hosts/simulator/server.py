@@ -29,6 +29,7 @@ from typing import NoReturn
 
 import msgspec
 
+from reprise.cluster.masking.records import masked_record
 from reprise.cluster.trace import Event
 from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
 from reprise.cluster.worlds.hosts.namespaces.namespaces import BRIDGE_ADDRESS
@@ -247,7 +248,7 @@ def _supervise(
     ending.cpu_parts = supervisor.processor_time.parts()
     ending.spinning = supervisor.spinning
     if ending.result is None:
-        ending.trace = supervisor.assertions.trace(supervisor.began_ns)
+        ending.trace = masked_record(supervisor.assertions.trace(supervisor.began_ns))
     if simulation.debugged and ending.result is None and not ending.obstacle:
         run_pdb = _keep_stopped(simulation, supervisor, ending, outside)
     if not ending.stopped:

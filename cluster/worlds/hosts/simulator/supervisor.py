@@ -22,6 +22,7 @@ from typing import Any, TextIO
 
 import msgspec
 
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.systems.compose.deployment import Container, gateway_of
 from reprise.cluster.systems.compose.shared_networks import SharedNetworks
 from reprise.cluster.worlds.disks.mounted.backing import Losable
@@ -586,4 +587,4 @@ class Supervisor:
 
 
 def _runner_ended(code: int) -> None:
-    raise RunnerEnded(code, log_tail(Path(RUN, "runner.log")))
+    raise RunnerEnded(code, masked(log_tail(Path(RUN, "runner.log"))))

@@ -172,6 +172,7 @@ class SimulatedWorld(SystemWorld):
 
     def _mask(self, secrets: Secrets) -> None:
         """The supervisor masks the files: it stores them even if this runner never ends."""
+        self.secrets = self.secrets.joined(secrets)
         if any(secrets) and (mask := SUPERVISOR.secrets.add(secrets)):
             put_in_force(self, mask)
 
