@@ -54,6 +54,8 @@ class Acknowledged:
         """The elements that ``repeat`` may have added -> whether their first copy was answered."""
         self.has_read_back = False
         """Whether a final read of that workload has succeeded."""
+        self.repeated_at_last: set[int] = set()
+        """The elements of which a final repeat has succeeded."""
         self.grant: tuple[int, int] | None = None
         """The process that got the lock under load and has not given it back, and its token."""
 
@@ -95,6 +97,8 @@ class Acknowledged:
             case "repeat", "add" | "repeat":
                 self._elements.add(value)
                 self.requests.setdefault(value, True)
+                if is_final:
+                    self.repeated_at_last.add(value)
             case "repeat", "read":
                 self.has_read_back |= is_final
             case "queue", "dequeue" if isinstance(result, int):

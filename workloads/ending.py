@@ -4,11 +4,12 @@ healed.
 1. The client that still holds the lock gives it back.
 2. One thread at each node reads all that was acknowledged. It repeats a read that fails for the
    recovery timeout, and one that may only be stale for ``settle_s``. The workload ``repeat`` then
-   sends some requests again, and reads once more.
+   sends some requests again, as long as a read, and reads once more.
 3. A write must succeed at some node (`workloads.stuck_keys`).
 
 The reads are ordinary operations of the history. The workload's checker judges their answers, and
-`harness.checkers.run.read_back` those that got none.
+`harness.checkers.run.read_back` those that got none. For the repeats, that is
+`harness.checkers.objects.unanswered_repeats`.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ from reprise.harness.generator import (
 )
 from reprise.harness.history.operation import READ_BACK, Operation
 from reprise.harness.history.paired import NEVER
-from reprise.harness.history.request_ids import REPEAT
+from reprise.harness.history.request_ids import REPEAT, is_answer
 from reprise.harness.runner.timeouts import ClientTimeouts
 from reprise.workloads.acknowledged import Acknowledged
 from reprise.workloads.repeat import last_repeats
@@ -93,14 +94,20 @@ def ending(
 
 def repeats_and_reads(known: Acknowledged, threads: range, read_limits: ReadLimits) -> Generator:
     """Return what follows the final reads of the workload ``repeat``: each of `threads` repeats
-    some requests, and then reads again. A store may refuse them for good, so none is tried twice.
+    some requests, and then reads again. A store may refuse them for good, so only a request that
+    gets no answer is sent once more.
     """
+
+    def has_answer(copy: Operation) -> bool:
+        return is_answer(copy) or copy.value in known.repeated_at_last
 
     def steps() -> Generatorish:
         if not known.has_read_back or read_limits.timeouts.is_hopeless:
             return None
         repeats = [{"f": REPEAT, "value": element} for element in last_repeats(known.requests)]
-        at_each = on_threads(threads, each_thread(time_limit(read_limits.recovery_ns, repeats)))
+        in_time = time_limit(read_limits.recovery_ns, repeats)
+        insisting = _Insisting(in_time, _AnyAnswer(), read_limits, has_answer)
+        at_each = on_threads(threads, each_thread(insisting))
         return phases(at_each, at_each_node({"f": "read"}, known, threads, read_limits))
 
     return when_due(steps)
@@ -165,12 +172,17 @@ class _Release(msgspec.Struct, frozen=True):
         return self
 
 
+def _has_succeeded(completion: Operation) -> bool:
+    return completion.type == "ok"
+
+
 class _Insisting(msgspec.Struct, frozen=True):
     """For one thread: repeats each operation of `inner` until it has an answer that stands."""
 
     inner: Generator
     known: Settling
     read_limits: ReadLimits
+    has_answer: Callable[[Operation], bool] = _has_succeeded
     unanswered: Operation | None = None
     """With the time of its next attempt."""
     began_ns: int = -1
@@ -194,7 +206,7 @@ class _Insisting(msgspec.Struct, frozen=True):
     def update(self, context: Context, event: Operation) -> Generator:
         if self.unanswered is None or event.type == "invoke":
             return self
-        if event.type != "ok":
+        if not self.has_answer(event):
             since_ns = event.time_ns if self.failing_since_ns < 0 else self.failing_since_ns
             is_late = event.time_ns - since_ns >= self.read_limits.recovery_ns + LAST_READS_NS
             # A wrong answer has made the run invalid; further ones would add nothing.

@@ -16,7 +16,7 @@ from reprise.cluster.requests import MISMATCH
 from reprise.harness.checkers.run.answer_counts import FURTHER_KINDS
 from reprise.harness.history.operation import SPARE_DELETE, WRITE_AGAIN, Operation
 from reprise.harness.runner.node_states import client_nodes
-from reprise.workloads.ending import RETRY_NS
+from reprise.workloads.pauses import growing_pauses
 from reprise.workloads.stuck_keys import KeyWrites
 from reprise.workloads.system_client import NodeCaller, Unsuccessful
 
@@ -49,12 +49,12 @@ class FurtherKinds:
 
     async def _last_errors(self, caller: NodeCaller) -> dict[str, str]:
         world = caller.world
-        end_ns = world.now_ns() + self._limit_ns
+        end_ns, pauses_ns = world.now_ns() + self._limit_ns, growing_pauses()
         errors = {f: await self._error(caller, f) for f in self._kinds}
         while (due := [f for f in errors if errors[f] and f in self._worked]) and (
             world.now_ns() < end_ns
         ):
-            await world.sleep(RETRY_NS)
+            await world.sleep(next(pauses_ns))
             errors |= {f: await self._error(caller, f) for f in due}
         return errors
 

@@ -21,11 +21,11 @@ from reprise.harness.generator import SECOND_NS, Generator, numbered
 from reprise.harness.history.operation import WRITE_AGAIN, Operation
 from reprise.harness.runner.node_states import client_nodes, given_up
 from reprise.workloads.acknowledged import Acknowledged
+from reprise.workloads.pauses import growing_pauses
 from reprise.workloads.system_client import Carry, NodeCaller, Unsuccessful
 
 KEYS_MAX: Final = 20
 """Of more keys the oldest are tried: lists are replaced also while a fault lets all writes fail."""
-_AGAIN_NS: Final = SECOND_NS // 2
 _FIRST_VALUE: Final = 1_000_000_000
 """Above all values of the load, and within 32 bits."""
 
@@ -76,6 +76,7 @@ class KeyWrites:
         _require_all_nodes(caller)
         keys, unused, began_ns = self._doubted(), _unused(self._taken), world.now_ns()
         stuck, refused = dict.fromkeys(keys, ""), ""
+        pauses_ns = growing_pauses()
         with ExitStack() as opened:
             callers = [
                 opened.enter_context(closing(caller.at(node))) for node in client_nodes(world)
@@ -88,7 +89,7 @@ class KeyWrites:
                 if stuck and is_last:
                     refused = refused or await self._error_of_write(callers, unused)
                     break
-                await world.sleep(_AGAIN_NS if stuck else 0)
+                await world.sleep(next(pauses_ns) if stuck else 0)
         return {
             "written": len(keys) - len(stuck),
             "stuck": [[key, error] for key, error in stuck.items()],
@@ -122,6 +123,7 @@ class LastWrite:
 
     def __init__(self, known: Acknowledged, limit_ns: int) -> None:
         self._known, self._limit_ns = known, limit_ns
+        self._written_at = ""
 
     def epilogue(self) -> Generator:
         """Return the generator of ``write-again``, which is left out if no write has succeeded."""
@@ -134,10 +136,12 @@ class LastWrite:
             return await self._known(caller, operation)
         _require_all_nodes(caller)
         world, began_ns = caller.world, caller.world.now_ns()
+        pauses_ns = growing_pauses()
         while (error := await self._error(caller)) and world.now_ns() - began_ns < self._limit_ns:
-            await world.sleep(_AGAIN_NS)
+            await world.sleep(next(pauses_ns))
         return {
             "written": int(not error),
+            "node": self._written_at,
             "stuck": [["", error]] if error else [],
             "refused": error,
             "waited_s": round((world.now_ns() - began_ns) / SECOND_NS, 1),
@@ -155,6 +159,7 @@ class LastWrite:
                 except Unsuccessful as outcome:
                     error = error or f"{outcome} at {node}"
                 else:
+                    self._written_at = node
                     return ""
         return error
 

@@ -25,6 +25,7 @@ from reprise.harness.history.operation import WRONG_ANSWER, Operation
 from reprise.harness.runner.client import WrongAnswer
 from reprise.harness.runner.node_states import client_nodes, compare_nodes, compare_once, given_up
 from reprise.harness.runner.timeouts import ClientTimeouts
+from reprise.workloads.pauses import growing_pauses
 
 if TYPE_CHECKING:
     from reprise.cluster.worlds.system.connection import SystemConnection
@@ -36,6 +37,9 @@ of the whole set as for all writes together, times the number of clients.
 """
 READS_EACH = 20
 """With fewer keys for each, another connection is not worth opening."""
+
+REFUSAL_NS = 2 * SECOND_NS
+"""So long a node may refuse one of the many reads of an operation."""
 
 READER_IMPATIENCE = 4
 """The reader of a node waits this many times less than other clients, so that it asks again soon,
@@ -184,6 +188,10 @@ class NodeCaller:
         self.revision = value if numbered and method in (*_WRITES, "newest_revision") else 0
         return value
 
+    async def read_on(self, method: str, *arguments: Any) -> Any:
+        """Like `ask`, for a further read of an operation that has had an answer already."""
+        return await self._read_on(self._connection, method, arguments)
+
     @property
     def is_final(self) -> bool:
         """Whether the load is over."""
@@ -262,10 +270,14 @@ class NodeCaller:
 
     async def read_all(self, keys: Sequence[str]) -> list[Any]:
         """Read many keys over several connections. Raises what a failed read raises."""
-        readers = max(1, min(READERS, len(keys) // READS_EACH))
+        if not keys:
+            return []
+        # The first key tells whether this node serves reads at all.
+        first, *others = keys
+        found = {first: await self.ask("read", first, reads=True)}
+        readers = max(1, min(READERS, len(others) // READS_EACH))
         if readers == 1:
-            return [await self.ask("read", key, reads=True) for key in keys]
-        found: dict[str, Any] = {}
+            return [found[first], *[await self.read_on("read", key) for key in others]]
         failed: list[Exception] = []
         ended: Mailbox[None] = self.world.mailbox()
 
@@ -275,7 +287,7 @@ class NodeCaller:
                 for key in part:
                     if failed:
                         break
-                    found[key] = await self._ask(connection, "read", (key,), reads=True)
+                    found[key] = await self._read_on(connection, "read", (key,))
             except Exception as error:  # noqa: BLE001 - raised again below
                 failed.append(error)
             finally:
@@ -283,12 +295,27 @@ class NodeCaller:
                 ended.put(None)
 
         for number in range(readers):
-            self.world.spawn(read(keys[number::readers]))
+            self.world.spawn(read(others[number::readers]))
         for _ in range(readers):
             await ended.get(None)
         if failed:
             raise next((error for error in failed if isinstance(error, WrongAnswer)), failed[0])
         return [found[key] for key in keys]
+
+    async def _read_on(
+        self, connection: SystemConnection, method: str, arguments: Sequence[Any]
+    ) -> Any:
+        """Try this read again if it fails. An operation that began anew at each refusal would
+        never end at a busy node.
+        """
+        end_ns, pauses_ns = self.world.now_ns() + REFUSAL_NS, growing_pauses()
+        while True:
+            try:
+                return await self._ask(connection, method, arguments, reads=True)
+            except Unsuccessful:
+                if self.world.now_ns() >= end_ns or self._timeouts.is_hopeless:
+                    raise
+            await self.world.sleep(next(pauses_ns))
 
     async def _ask(
         self, connection: SystemConnection, method: str, arguments: Sequence[Any], *, reads: bool

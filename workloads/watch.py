@@ -9,6 +9,7 @@ node must get all changes. The reference cluster has no watches.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Annotated, Any
 
 import msgspec
@@ -58,9 +59,10 @@ async def carry(caller: NodeCaller, operation: Operation) -> Any:
     return got
 
 
-async def _next_events(caller: NodeCaller, after: int) -> dict[str, Any]:
+async def _next_events(caller: NodeCaller, after: int, *, reads_on: bool = False) -> dict[str, Any]:
     """Ask once. If the changes were compacted, the watcher goes on after the compaction."""
-    answer = await caller.ask("watch", PREFIX, after, reads=True)
+    ask = caller.read_on if reads_on else partial(caller.ask, reads=True)
+    answer = await ask("watch", PREFIX, after)
     match answer:
         case {"compacted": int(compacted)}:
             caller.watched = max(after, compacted)
@@ -88,10 +90,11 @@ async def _all_events(caller: NodeCaller, newest: int) -> dict[str, Any]:
     after = caller.watched = 0
     events: list[Any] = []
     compaction: dict[str, int] = {}
-    waited_ns = 0
+    waited_ns, has_answered = 0, False
     while caller.watched < newest and waited_ns <= caller.patience_ns:
         before, began_ns = caller.watched, caller.world.now_ns()
-        got = await _next_events(caller, before)
+        got = await _next_events(caller, before, reads_on=has_answered)
+        has_answered = True
         if "compacted" in got:
             compaction = {"compacted": max(got["compacted"], compaction.get("compacted", 0))}
             if events:

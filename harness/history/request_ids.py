@@ -7,6 +7,9 @@ cannot give one id two elements.
 
 from typing import Final
 
+from reprise.cluster.requests import NO_CLIENT
+from reprise.harness.history.operation import Operation
+
 REPEAT: Final = "repeat"
 """The workload, and its operation that sends a request again. The first copy is an ``add``."""
 ELEMENT, ANSWER = "element", "answer"
@@ -22,3 +25,9 @@ def id_of(element: int) -> tuple[int, int]:
 def first_of(session: int) -> int:
     """Return the element of the first request of `session`. That of the next is greater by 1."""
     return session * _NUMBERS + 1
+
+
+def is_answer(completion: Operation) -> bool:
+    """Return whether the store has answered a copy of a request, if only with a refusal."""
+    is_refusal = completion.type == "fail" and completion.error_code != NO_CLIENT
+    return completion.type == "ok" or is_refusal

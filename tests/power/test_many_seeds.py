@@ -48,6 +48,9 @@ from tests.unit.storage.conftest import deadly, left_open
 from tests.unit.storage.test_sqlite_crashes import (
     test_crashes_inside_callbacks_lose_nothing,
 )
+from tests.unit.systems.test_busy_stores import (
+    test_a_store_that_refuses_one_request_in_ten_passes,
+)
 from tests.unit.systems.test_one_lie import (
     shop,
     test_a_lie_is_caught_unless_a_correct_store_could_have_told_it,

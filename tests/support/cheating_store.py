@@ -282,6 +282,8 @@ class StoreWorld(TinyWorld):
                 reply = ok(self.store.answer_at(node, self.now_ns(), method, arguments))
             except Fail as failure:
                 reply = refused(MISSING if isinstance(failure, Missing) else "failed", str(failure))
+            except ConnectionError:
+                return unknown("ConnectionError", "the store has hung up")
             # A queue that delivers at least once would send a lost reply again.
             if await self._arrives() or method == "dequeue":
                 return reply
