@@ -2,6 +2,9 @@
 
 The field ``raft`` has the kind, as in ``{"raft":"leader","term":3}``. Each kind is optional, and so
 is each field with a default. docs/raft-events.md says when a store prints them.
+
+Index 0 and term 0 are values. Where a node can have *nothing*, such as an empty log, that is None,
+and a field that the store has left out is `UNSET`. In the other fields, that is None.
 """
 
 from typing import Annotated, Final, get_args
@@ -30,11 +33,11 @@ class NodeStarted(_Event, frozen=True, tag="started", kw_only=True, gc=False):
     `last_index` of `last_term`, and a `state` that has all entries up to `applied`.
     """
 
-    term: Term | None = None
+    term: Term | UnsetType | None = UNSET
     vote: Name | UnsetType | None = UNSET
-    last_index: Index | None = None
-    last_term: Term | None = None
-    applied: Index | None = None
+    last_index: Index | UnsetType | None = UNSET
+    last_term: Term | UnsetType | None = UNSET
+    applied: Index | UnsetType | None = UNSET
     state: Hash | None = None
 
 
@@ -47,10 +50,10 @@ class VoteGiven(_Event, frozen=True, tag="voted", kw_only=True, gc=False):
 
     term: Term
     candidate: Name
-    last_index: Index | None = None
-    last_term: Term | None = None
-    candidate_index: Index | None = None
-    candidate_term: Term | None = None
+    last_index: Index | UnsetType | None = UNSET
+    last_term: Term | UnsetType | None = UNSET
+    candidate_index: Index | UnsetType | None = UNSET
+    candidate_term: Term | UnsetType | None = UNSET
     synced: bool = True
 
 
@@ -58,8 +61,8 @@ class BecameLeader(_Event, frozen=True, tag="leader", kw_only=True, gc=False):
     """A node has won the election of `term`, `by` the votes of these among all `voters`."""
 
     term: Term
-    last_index: Index | None = None
-    last_term: Term | None = None
+    last_index: Index | UnsetType | None = UNSET
+    last_term: Term | UnsetType | None = UNSET
     by: tuple[Name, ...] = ()
     voters: tuple[Name, ...] = ()
 
@@ -84,7 +87,7 @@ class EntriesAcknowledged(_Event, frozen=True, tag="acknowledged", kw_only=True,
     """A node tells the leader of `term` that it has the leader's log up to `index` on its disk."""
 
     term: Term
-    index: Index
+    index: Index | None
 
 
 class EntriesCommitted(_Event, frozen=True, tag="committed", kw_only=True, gc=False):
@@ -94,7 +97,7 @@ class EntriesCommitted(_Event, frozen=True, tag="committed", kw_only=True, gc=Fa
     `voters`.
     """
 
-    index: Index
+    index: Index | None
     term: Term | None = None
     entry_term: Term | None = None
     by: tuple[Name, ...] = ()
@@ -119,7 +122,7 @@ class EntriesApplied(_Event, frozen=True, tag="applied", kw_only=True, gc=False)
 class SnapshotSaved(_Event, frozen=True, tag="snapshot", kw_only=True, gc=False):
     """A node has saved a snapshot with the `state` after the entry `index`."""
 
-    index: Index
+    index: Index | None
     state: Hash | None = None
 
 
@@ -135,7 +138,7 @@ class ReadServed(_Event, frozen=True, tag="read", kw_only=True, gc=False):
     `term` has allowed that from `read_index` on.
     """
 
-    index: Index
+    index: Index | None
     term: Term | None = None
     read_index: Index | None = None
 
@@ -162,16 +165,42 @@ class UnreadLine(_Event, frozen=True, tag="unread", kw_only=True, gc=False):
     """A `line` that may have been an event. No store prints this kind.
 
     A line that was cut, or mixed with other output, has no `error`. Otherwise it is whole, and the
-    store has made that mistake in it.
+    store has made that mistake in it. `named` is its value of ``raft``. One that `is_doubtful` may
+    just as well be a line of the log that has another use for this field.
     """
 
     line: str
     error: str = ""
+    named: str = ""
+    is_doubtful: bool = False
+
+
+UNMATCHED_MAP: Final = UnreadLine(
+    line="",
+    error="no line of the log has matched the map in raft_events, so Raft's rules saw nothing of "
+    "it; check its patterns and the level of the log, and map a line that each run logs",
+)
+"""Stands after the events of a run, for a service whose log map has found none."""
 
 
 def kind_of(event: RaftEvent | UnreadLine) -> str:
     """Return the value of the field ``raft``."""
     return str(event.__struct_config__.tag)
+
+
+def is_below(number: int | None, other: int | None) -> bool:
+    """Compare two indexes or two terms. Nothing is below each of them, also below 0."""
+    return other is not None and (number is None or number < other)
+
+
+def first_of(batch: EntriesAppended | EntriesApplied) -> int:
+    """Return the first entry that an event is known to stand for."""
+    return batch.index if batch.first is None else batch.first
+
+
+def last_held(start: NodeStarted) -> int | None:
+    """Return the last entry that a node has found in its log or in its state, if any."""
+    return max((end for end in (start.last_index, start.applied) if type(end) is int), default=None)
 
 
 def _check_batch(first: int | None, index: int) -> None:

@@ -15,9 +15,15 @@ import msgspec
 
 from reprise.cluster.decoding import prepared
 from reprise.cluster.raft_events import KINDS, RaftEvent
+from reprise.cluster.raft_values import event_from
 
 _TERM: Final = "term"
 """Beside the kinds: a line that tells only the node's term, for later events that need one."""
+
+_PIECE: Final = re.compile(r"\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|.", re.DOTALL)
+"""Of a regular expression: an escape, a class, or any other character."""
+_FLAGS: Final = re.compile(r"(?:\(\?[a-zA-Z]+\))*")
+_ANY_TEXT: Final = re.compile(r"\.[*+]|\((?:\?:|\?P<\w+>)?\.[*+]\??\)")
 
 _ETCD_OWN_END = r"\[logterm: (?P<last_term>\d+), index: (?P<last_index>\d+)"
 _ETCD_SNAPSHOT = r"snapshot \[index: (?P<index>\d+), term: (?P<entry_term>\d+)\]"
@@ -75,6 +81,8 @@ class LogMap:
         """Raises ValueError with what is wrong in the value of ``raft_events``."""
         self._patterns = [*_patterns_of(described)]
         self._term: str | None = None
+        self.has_matched = False
+        """Whether the pattern of an event has."""
 
     def __bool__(self) -> bool:
         return bool(self._patterns)
@@ -88,8 +96,8 @@ class LogMap:
                     self._term = groups.get(_TERM)
                     continue
                 known = {_TERM: self._term} if _TERM in _required(kind) and self._term else {}
-                fields = {**known, **constants, **groups}
-                yield msgspec.convert(fields, prepared(KINDS[kind]), strict=False)
+                self.has_matched = True
+                yield event_from(kind, {**known, **constants, **groups})
 
 
 def _patterns_of(described: str | Mapping[str, Any]) -> Iterator[_Pattern]:
@@ -114,11 +122,27 @@ def _pattern_of(kind: str, entry: object) -> _Pattern:
     if not isinstance(line, str):
         raise ValueError(f"{kind} needs a regular expression, or a table that has one as `line`")  # noqa: TRY004 - as for every attribute
     try:
-        return _Pattern(kind, re.compile(line), constants)
+        return _Pattern(kind, re.compile(_anchored(re.compile(line).pattern)), constants)
     except (re.error, RecursionError, OverflowError) as error:
         raise ValueError(
             f"{kind}: {reprlib.repr(line)} is no regular expression: {error}"
         ) from None
+
+
+def _anchored(pattern: str) -> str:
+    """Return `pattern` with ``^`` before each alternative that begins with ``.*``. That matches the
+    same, but is not tried again from each character of a line.
+    """
+    flags = _FLAGS.match(pattern)
+    starts, depth = [flags.end() if flags else 0], 0
+    for piece in _PIECE.finditer(pattern):
+        depth += (piece[0] == "(") - (piece[0] == ")")
+        if piece[0] == "|" and not depth:
+            starts.append(piece.end())
+    for start in reversed(starts):
+        if _ANY_TEXT.match(pattern, start):
+            pattern = f"{pattern[:start]}^{pattern[start:]}"
+    return pattern
 
 
 def _check_fields(pattern: _Pattern, *, has_terms: bool) -> None:

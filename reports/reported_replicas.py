@@ -81,7 +81,9 @@ def role_after(body: RaftEvent | UnreadLine, name: str, role: str, term: int) ->
             return "candidate" if str(body.candidate) == name else "follower", body.term
         case NodeStarted():
             return "follower", body.term or 0
-        case EntriesAppended() | EntriesAcknowledged() | EntriesCommitted() if body.term:
+        case EntriesAppended() | EntriesAcknowledged() | EntriesCommitted() if (
+            body.term is not None
+        ):
             if body.term > term or (body.term == term and role == "candidate"):
                 return "follower", body.term
     return role, term
@@ -90,7 +92,7 @@ def role_after(body: RaftEvent | UnreadLine, name: str, role: str, term: int) ->
 def applied_after(body: RaftEvent | UnreadLine) -> int | None:
     """Return the applied index that an event tells, if any."""
     if isinstance(body, NodeStarted):
-        return body.applied
+        return body.applied if isinstance(body.applied, int) else None
     return body.index if isinstance(body, EntriesApplied | SnapshotInstalled) else None
 
 

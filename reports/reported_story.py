@@ -8,6 +8,8 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from msgspec import UNSET
+
 from reprise.cluster.raft_events import (
     BecameLeader,
     EntriesAcknowledged,
@@ -15,6 +17,9 @@ from reprise.cluster.raft_events import (
     NodeStarted,
     SnapshotInstalled,
     SnapshotSaved,
+    first_of,
+    is_below,
+    last_held,
 )
 from reprise.cluster.trace import Event, Fault, Repaired, Reported, RestoreBegun, Stopped, WorkLost
 from reprise.harness.checkers.disk_faults import is_disk_fault
@@ -55,13 +60,13 @@ class ReportedStory(NamedTuple):
 
 class _LostEntries(NamedTuple):
     """After its `crash`, a node has `started` without the entries from `first` on, which it had
-    `acknowledged`.
+    `acknowledged`. None: without any entry.
     """
 
     acknowledged: Reported
     crash: Stopped
     started: Reported
-    first: int
+    first: int | None
     last: int
 
 
@@ -162,14 +167,14 @@ def _losses(trace: Sequence[Event]) -> list[_LostEntries]:
             continue
         own, group = promised.setdefault(event.node, {}), str(event.body.group)
         match body := event.body:
-            case EntriesAcknowledged() if group not in own or body.index > own[group][1]:
-                own[group] = event, body.index
-            case EntriesAppended() if group in own and (body.first or body.index) <= own[group][1]:
+            case EntriesAcknowledged(index=int(index)) if group not in own or index > own[group][1]:
+                own[group] = event, index
+            case EntriesAppended() if group in own and first_of(body) <= own[group][1]:
                 del own[group]  # a later leader has replaced these entries
-            case NodeStarted(last_index=int(end)) if group in own and event.node in crashes:
-                (acknowledged, last), first = own.pop(group), max(end, body.applied or 0) + 1
-                if first <= last:
-                    crash = crashes[event.node]
+            case NodeStarted() if body.last_index is not UNSET and group in own:
+                (acknowledged, last), end = own.pop(group), last_held(body)
+                if is_below(end, last) and (crash := crashes.get(event.node)):
+                    first = None if end is None else end + 1
                     losses.append(_LostEntries(acknowledged, crash, event, first, last))
     return losses
 
@@ -182,7 +187,9 @@ def _loss_phrase(loss: _LostEntries, trace: Sequence[Event]) -> str:
         for event in rare_events(trace)
     )
     entries = f"entry {loss.last:,}"
-    if loss.first < loss.last:
+    if loss.first is None:
+        entries = f"the entries up to {loss.last:,}"
+    elif loss.first < loss.last:
         entries = f"entries {loss.first:,} to {loss.last:,}"
     fate = NOT_SYNCED if was_unsynced else ", but then restarted without"
     return f"{reported_phrase(loss.acknowledged)}{fate} {entries}"

@@ -11,6 +11,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from reprise.cluster.node_names import service_of
+from reprise.cluster.raft_events import UNMATCHED_MAP
 from reprise.cluster.raft_lines import events_in
 from reprise.cluster.raft_maps import LogMap
 from reprise.cluster.systems.dependency import Dependency
@@ -28,7 +30,6 @@ _FLUSH_S: Final = 2
 """How long an event may take to come after a write, or after the signal to stop."""
 _OF_EACH_WRITE: Final = ("appended", "acknowledged", "committed", "applied")
 _AT_EXIT: Final = "events arrive only when a node exits, so a kill loses them; flush each line"
-_UNMATCHED: Final = "no line of this short run has matched the map in raft_events"
 _LATE: Final = (
     f"no event came within {_FLUSH_S} s of a write; if the output is buffered, flush each line, "
     "or crashes cannot be aimed at events"
@@ -44,24 +45,33 @@ async def lint_events(world: SystemWorld, write: Write) -> EventLint | None:
     """
     slots = [slot for slot in world.slots.values() if not isinstance(slot.service, Dependency)]
     found = _judge(slots)
-    if found.seen or found.problems:
+    if _has_lines(found):
         kinds = [kind for kind in _OF_EACH_WRITE if kind in found.seen]
         is_late = bool(kinds) and await _are_late(world, slots, kinds, write)
         return replace(found, advice=[*[_LATE] * is_late, *found.advice])
-    if world.system.nodes == 1 or is_application(world.system):
+    if not found.problems and (world.system.nodes == 1 or is_application(world.system)):
         return None
     with suppress(TimeoutError):  # those that ignore the signal are killed at the end
         async with asyncio.timeout(_FLUSH_S):
             await asyncio.gather(*(world.stop(slot.name) for slot in slots))
     found = _judge(slots)
-    if found.seen or found.problems:
+    if _has_lines(found):
         return replace(found, problems=[EventProblem(_AT_EXIT), *found.problems])
-    return replace(found, advice=[_UNMATCHED]) if world.system.raft_events else found
+    return found
+
+
+def _has_lines(found: EventLint) -> bool:
+    return bool(found.seen) or any(problem.lines for problem in found.problems)
 
 
 def _judge(slots: Sequence[NodeSlot]) -> EventLint:
-    logs = [(_whole_lines(slot), slot.service.raft_events) for slot in slots if slot.log_end()]
-    return judge_events((log, events_in(log, LogMap(log_map or ""))) for log, log_map in logs)
+    maps = {slot.name: LogMap(slot.service.raft_events or "") for slot in slots}
+    logs = {slot.name: _whole_lines(slot) for slot in slots if slot.log_end()}
+    found = judge_events((log, events_in(log, maps[node])) for node, log in logs.items())
+    mapped = {service_of(node) for node, log_map in maps.items() if log_map}
+    matched = {service_of(node) for node, log_map in maps.items() if log_map.has_matched}
+    unmatched = [EventProblem(UNMATCHED_MAP.error)] if mapped - matched else []
+    return replace(found, problems=[*found.problems, *unmatched])
 
 
 def _whole_lines(slot: NodeSlot) -> bytes:

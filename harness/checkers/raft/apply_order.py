@@ -9,14 +9,14 @@ from reprise.harness.checkers.raft.violations import Report
 
 
 class ApplyOrder:
-    """The applied index of each node of one group."""
+    """The applied index of each node of one group, whose log begins at `first_index`."""
 
-    def __init__(self, report: Report) -> None:
-        self._report = report
-        self._applied: dict[str, tuple[int, Event]] = {}
+    def __init__(self, report: Report, first_index: int = 1) -> None:
+        self._report, self._first_index = report, first_index
+        self._applied: dict[str, tuple[int | None, Event]] = {}
 
-    def reached(self, event: Event, index: int) -> None:
-        """Note the applied index of a node after a start, an install or an apply."""
+    def reached(self, event: Event, index: int | None) -> None:
+        """Note the applied index of a node after a start, an install or an apply, if it has one."""
         self._applied[event.node] = index, event
 
     def forget(self, node: str) -> None:
@@ -29,7 +29,9 @@ class ApplyOrder:
         if known is None:
             return False
         before, older = known
-        if before != index - 1 and (before >= index or not may_skip):
-            what = f"{event.node} applied entry {index} when its applied index was {before}"
+        expected = self._first_index if before is None else before + 1
+        if index < expected or (index > expected and not may_skip):
+            when = "it had applied none" if before is None else f"its applied index was {before}"
+            what = f"{event.node} applied entry {index} when {when}"
             self._report("apply order", what, event, older, index=index)
         return True

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from itertools import accumulate
 from typing import Final, NamedTuple
 
+from reprise.cluster.raft_events import is_below
 from reprise.cluster.trace import Event
 from reprise.harness.checkers.memberships import TracedMembers
 from reprise.harness.checkers.raft.entries import UNKNOWN
@@ -21,11 +22,11 @@ from reprise.harness.checkers.raft.violations import Report
 class Reached(NamedTuple):
     """An index or a term that a node has reached, and the event that says so."""
 
-    number: int
+    number: int | None
     event: Event | None
 
 
-NOTHING: Final = Reached(0, None)
+NOTHING: Final = Reached(None, None)
 
 
 class CommitRules:
@@ -75,16 +76,17 @@ class CommitRules:
             )
             self._report("commit by quorum", what, event, index=index)
 
-    def elected(self, event: Event, term: int, last: int) -> bool:
+    def elected(self, event: Event, term: int, last: int | None) -> bool:
         """Check that the log of a new leader, which ends at `last`, is long enough; return that."""
         needed = self.committed_until(term - 1)
-        if last < needed.number:
+        if is_short := is_below(last, needed.number):
+            log = "an empty log" if last is None else f"a log that ends at {last}"
             what = (
-                f"{event.node} became leader of term {term} with a log that ends at {last}, "
+                f"{event.node} became leader of term {term} with {log}, "
                 f"but entry {needed.number} was committed before"
             )
             self._report("leader completeness", what, event, needed.event, index=needed.number)
-        return last >= needed.number
+        return not is_short
 
     def compared_entry(self, event: Event, term: int, held_term: int, committed_term: int) -> None:
         """Check the term that a new leader has at the last entry committed before its `term`."""
@@ -105,15 +107,16 @@ class CommitRules:
             )
             self._report("read before the first commit", what, event)
 
-    def answered_read(self, event: Event, read: str, applied: int, needed: Reached) -> None:
+    def answered_read(self, event: Event, read: str, applied: int | None, needed: Reached) -> None:
         """Check the state from which a `read` was answered, such as "a read of x"."""
-        if applied < needed.number:
+        if is_below(applied, needed.number):
+            state = "before the first entry" if applied is None else f"at {applied}"
             what = (
-                f"{event.node} answered {read} from its state at {applied}, "
+                f"{event.node} answered {read} from its state {state}, "
                 f"but entry {needed.number} was committed before the read was asked for"
             )
             self._report("stale read", what, event, needed.event)
 
 
 def _further(one: Reached, other: Reached) -> Reached:
-    return other if other.number > one.number else one
+    return other if is_below(one.number, other.number) else one

@@ -51,12 +51,15 @@ class ElectionRules:
             )
             self._report("one vote per term", what, event, first.event)
 
-    def compared_logs(self, event: Event, candidate: str, own: LogEnd, offered: LogEnd) -> None:
-        """Check a vote for a `candidate` whose log ends at `offered`."""
-        if offered < own:
+    def compared_logs(
+        self, event: Event, candidate: str, own: LogEnd, offered: LogEnd | None
+    ) -> None:
+        """Check a vote for a `candidate` whose log ends at `offered`, or is empty."""
+        if offered is None or offered < own:
+            end = f"ends at {offered.last} of term {offered.term}" if offered else "is empty"
             what = (
-                f"{event.node} voted for {candidate}, whose log ends at {offered.last} of term "
-                f"{offered.term}, before its own end at {own.last} of term {own.term}"
+                f"{event.node} voted for {candidate}, whose log {end}, "
+                f"before its own end at {own.last} of term {own.term}"
             )
             self._report("vote for a newer log", what, event)
 

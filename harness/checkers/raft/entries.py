@@ -40,9 +40,12 @@ class Conflict(msgspec.Struct, frozen=True, gc=False):
 
 
 class EntryTree(Generic[Data]):
-    """All entries that any node ever appended. Contradictions are returned as a `Conflict`."""
+    """All entries that any node ever appended, of which none lies before `first_index`.
+    Contradictions are returned as a `Conflict`.
+    """
 
-    def __init__(self) -> None:
+    def __init__(self, first_index: int = 1) -> None:
+        self._first_index = first_index
         self.entries: dict[tuple[int, int], tuple[Data | None, int, Event | None]] = {}
         """(index, term) -> its data, the term of the previous entry, and the event with these."""
         self.committed: dict[int, int] = {}
@@ -91,7 +94,7 @@ class EntryTree(Generic[Data]):
         unknown one.
         """
         entries = self.entries
-        while index > 0 and term != UNKNOWN:
+        while index >= self._first_index and term != UNKNOWN:
             yield index, term
             entry = entries.get((index, term))
             if entry is None:

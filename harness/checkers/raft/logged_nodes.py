@@ -14,6 +14,8 @@ from reprise.cluster.raft_events import (
     NodeStarted,
     SnapshotInstalled,
     VoteGiven,
+    first_of,
+    is_below,
 )
 from reprise.cluster.trace import Reported
 from reprise.harness.checkers.invariant_names import PERSISTENCE
@@ -44,30 +46,34 @@ class NodeRules:
     `prints_installs`, an entry that it leaves out cannot have come in a snapshot.
     """
 
-    def __init__(self, report: Report, checks: Counter[str], *, prints_installs: bool) -> None:
-        self._report, self._checks, self._prints_installs = report, checks, prints_installs
+    def __init__(
+        self, period: Period, report: Report, checks: Counter[str], *, prints_installs: bool
+    ) -> None:
+        self._period, self._report, self._checks = period, report, checks
+        self._prints_installs = prints_installs
         self._elections = ElectionRules(report)
-        self._order = ApplyOrder(report)
-        self._candidates: set[tuple[int, str]] = set()
-
-    def check(self, period: Period) -> None:
-        """Report the violations in `period`."""
+        self._order = ApplyOrder(report, period.first_index)
         self._candidates = _candidates_in(period.steps)
+
+    def check(self) -> None:
+        """Report the violations."""
         replicas: defaultdict[str, _Replica] = defaultdict(_Replica)
-        for step in period.steps:
+        for step in self._period.steps:
             event, replica = step.event, replicas[step.event.node]
             if not step.is_unbroken:
                 self._forget_process(event.node, replica)
             match body := event.body:
                 case EntriesApplied():
                     self._applied(event, body, replica, step.replay_end)
-                case EntriesAcknowledged() if body.term > replica.term.number:
+                case EntriesAcknowledged() if is_below(replica.term.number, body.term):
                     replica.term = Reached(body.term, event)
                 case VoteGiven():
                     self._voted(event, body, replica)
-                case BecameLeader() if period.disks == Disks.WHOLE:
+                case BecameLeader() if self._period.disks == Disks.WHOLE:
                     self._elected(event, body)
                 case NodeStarted():
+                    if body.applied is not UNSET:
+                        self._order.reached(event, step.replay_end)
                     self._started(event, body, replica)
                 case SnapshotInstalled():
                     self._order.forget(event.node)
@@ -81,10 +87,10 @@ class NodeRules:
             self._elections.votes[replica.unsynced_terms.pop()].pop(node, None)
 
     def _applied(
-        self, event: Reported, body: EntriesApplied, replica: _Replica, replay_end: int
+        self, event: Reported, body: EntriesApplied, replica: _Replica, replay_end: int | None
     ) -> None:
-        first = body.index if body.first is None else body.first
-        if not replica.has_gone_on:
+        first = first_of(body)
+        if not replica.has_gone_on and replay_end is not None:
             # It may pass the entries that it had at its start. Its state shows that it skips them.
             if body.index <= replay_end:
                 return
@@ -102,7 +108,7 @@ class NodeRules:
         self._elections.voted(event, body.term, candidate)
         if not body.synced and is_first:
             replica.unsynced_terms.append(body.term)
-        elif body.synced and body.term > replica.term.number:
+        elif body.synced and is_below(replica.term.number, body.term):
             replica.term = Reached(body.term, event)
         match body.last_term, body.last_index, body.candidate_term, body.candidate_index:
             # A log that has entries of this term was looked at after the winner had sent them.
@@ -110,6 +116,9 @@ class NodeRules:
                 self._checks["vote for a newer log"] += 1
                 own, offered = LogEnd(own_term, own_last), LogEnd(term, last)
                 self._elections.compared_logs(event, candidate, own, offered)
+            case int(own_term), int(own_last), _, None if own_term < body.term:
+                self._checks["vote for a newer log"] += 1
+                self._elections.compared_logs(event, candidate, LogEnd(own_term, own_last), None)
 
     def _elected(self, event: Reported, body: BecameLeader) -> None:
         self._checks["election safety"] += bool(self._elections.leaders)
@@ -119,21 +128,20 @@ class NodeRules:
             self._elections.counted_votes(event, body.term, names(body.by), members(body.voters))
 
     def _started(self, event: Reported, body: NodeStarted, replica: _Replica) -> None:
-        if body.applied is not None:
-            self._order.reached(event, body.applied)
-        if body.term is None or replica.term is NOTHING:
+        if body.term is UNSET or replica.term.number is None:
             return
+        term = 0 if body.term is None else body.term  # a node that has stored none begins there
         self._checks[PERSISTENCE] += 1
-        if what := lost_term(event.node, body.term, replica.term.number):
+        if what := lost_term(event.node, term, replica.term.number):
             self._report(PERSISTENCE, what, event, replica.term.event, message="term")
             replica.term = NOTHING
             return
-        given = self._elections.votes.get(body.term, {}).get(event.node)
+        given = self._elections.votes.get(term, {}).get(event.node)
         vote = "" if body.vote is None else str(body.vote)
         # Some libraries put the winner of a term in the place of their own vote.
-        if given is None or body.vote is UNSET or (body.term, vote) in self._candidates:
+        if given is None or body.vote is UNSET or (term, vote) in self._candidates:
             return
-        if what := lost_vote(event.node, body.term, vote, given.candidate):
+        if what := lost_vote(event.node, term, vote, given.candidate):
             self._report(PERSISTENCE, what, event, given.event, message="vote")
 
 

@@ -9,11 +9,12 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
-from reprise.cluster.raft_events import KINDS, NodeStarted, SnapshotInstalled, UnreadLine, kind_of
-from reprise.cluster.raft_lines import NO_OBJECT, OF_A_MAP, named_kind
+from reprise.cluster.raft_events import UNMATCHED_MAP, SnapshotInstalled, UnreadLine
+from reprise.cluster.raft_intent import malformed_among
+from reprise.cluster.raft_lines import NO_OBJECT
 from reprise.cluster.trace import Event, Reported
 from reprise.harness.checkers.checker import Run, Verdict
-from reprise.harness.checkers.evidence import finding, obstructed
+from reprise.harness.checkers.evidence import finding, obstructed, untested
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.raft.causes import one_of_each_signature, with_first_as_cause
 from reprise.harness.checkers.raft.logged_logs import LogRules
@@ -49,7 +50,11 @@ class LoggedRules:
             Tick(
                 KEPT_RULES,
                 "{raft_checks:check} of {raft_events:event}",
-                doubts=("{malformed_events:event} could not be read; `reprise lint` says why",),
+                caveat="{events_after_damage:event} of nodes with damaged files not checked",
+                doubts=(
+                    "{malformed_events:event} could not be read; `reprise lint` says why",
+                    "{unmatched_maps:log} had no line for the map in raft_events",
+                ),
                 counter="raft_checks",
             ),
         ),
@@ -59,26 +64,33 @@ class LoggedRules:
         self._periods = periods
 
     def check(self, run: Run) -> Verdict:
-        """See `Checker`; facts ``raft_checks`` by rule, ``raft_events``, ``malformed_events``."""
+        """See `Checker`; the facts of its tick, of which ``raft_checks`` is by rule."""
         printed = [event for event in run.raft_events if type(event.body) is not UnreadLine]
+        unmatched = [event.node for event in run.raft_events if event.body == UNMATCHED_MAP]
         malformed = _malformed(run.raft_events)
         prints_installs = any(type(event.body) is SnapshotInstalled for event in printed)
         checks: Counter[str] = Counter()
         found: list[Finding] = []
         for period in self._periods.of(run):
             firsts = _FirstViolations(period)
-            NodeRules(firsts.add, checks, prints_installs=prints_installs).check(period)
+            NodeRules(period, firsts.add, checks, prints_installs=prints_installs).check()
             if period.disks == Disks.WHOLE:
-                LogRules(firsts.add, checks).check(period.steps)
+                LogRules(period, firsts.add, checks).check()
             found += with_first_as_cause(firsts.by_distance(), _is_further_from_mistake)
         facts = {
             "raft_checks": dict(+checks),
             "raft_events": len(printed),
             "malformed_events": len(malformed),
         }
-        is_meant = any(map(_is_meant_as_event, printed)) or any(map(_is_of_a_map, malformed))
-        if not found and malformed and is_meant:
+        rare = {
+            "unmatched_maps": len(unmatched),
+            "events_after_damage": self._periods.left_out(run),
+        }
+        facts |= {name: count for name, count in rare.items() if count}
+        if not found and malformed:
             return obstructed(self.name, facts, _unreadable(malformed))
+        if not found and unmatched:  # the other runs of a search may log such lines
+            return untested(self.name, facts, f"at {unmatched[0]}, {UNMATCHED_MAP.error}")
         return Verdict(valid=not found, facts=facts, evidence=one_of_each_signature(found))
 
 
@@ -121,26 +133,9 @@ def _is_further_from_mistake(found: Finding, cause: Finding) -> bool:
 
 
 def _malformed(events: Sequence[Reported]) -> list[Reported]:
-    """A line that is no JSON may have been cut by a kill, or mixed with other output. That explains
-    one for each process, or a minority of the lines of a kind.
-    """
-    unread = [(event, event.body) for event in events if type(event.body) is UnreadLine]
-    if not unread:
-        return []
-    broken = Counter(named_kind(line) for _, line in unread if not line.error)
-    whole = Counter(kind_of(event.body) for event in events)
     processes = len({(event.node, event.incarnation) for event in events})
-    wrong = [kind for kind in KINDS if broken[kind] > max(whole[kind], processes)]
-    return [event for event, line in unread if line.error or named_kind(line) in wrong]
-
-
-def _is_of_a_map(event: Reported) -> bool:
-    return type(event.body) is UnreadLine and event.body.error.startswith(OF_A_MAP)
-
-
-def _is_meant_as_event(event: Reported) -> bool:
-    """A program that knows nothing of events may well log ``"raft": "started"``."""
-    return event.body not in (NodeStarted(), SnapshotInstalled())
+    wrong = (events[at] for at in malformed_among([event.body for event in events], processes))
+    return [event for event in wrong if event.body != UNMATCHED_MAP]
 
 
 def _unreadable(malformed: Sequence[Reported]) -> str:

@@ -7,11 +7,14 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, cast
 
+from msgspec import UNSET
+
 from reprise.cluster.raft_events import (
     EntriesApplied,
     NodeStarted,
     SnapshotInstalled,
     SnapshotSaved,
+    is_below,
 )
 from reprise.cluster.trace import Reported
 from reprise.harness.checkers.checker import Run, Verdict
@@ -19,24 +22,26 @@ from reprise.harness.checkers.evidence import finding
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.raft.causes import one_of_each_signature, with_first_as_cause
 from reprise.harness.checkers.raft.logged_rules import in_group
-from reprise.harness.checkers.raft.periods import Period, Periods, Step
+from reprise.harness.checkers.raft.periods import Period, Periods
 from reprise.harness.checkers.raft.states import StateReport, WrongState, wrong_states
 from reprise.harness.checkers.raft.violations import with_quotes
 from reprise.harness.checkers.run.node_agreement import AGREED, REPLAYS
 from reprise.harness.checkers.traits import Tick, Traits
 
+_BEFORE_FIRST: Final = -1
+"""Where the states that have no entry stand, in the order of indexes."""
 _AFTER_RESTART: Final = "after a restart"
 _CASES: Final[dict[type, tuple[str, str]]] = {
-    EntriesApplied: ("", "has another state after entry {index}"),
-    NodeStarted: (_AFTER_RESTART, "started with another state at entry {index}"),
-    SnapshotSaved: ("in a snapshot", "saved a snapshot at entry {index} with another state"),
+    EntriesApplied: ("", "has another state after {entry}"),
+    NodeStarted: (_AFTER_RESTART, "started with another state at {entry}"),
+    SnapshotSaved: ("in a snapshot", "saved a snapshot at {entry} with another state"),
     SnapshotInstalled: (
         "after an install",
-        "installed a snapshot at entry {index} with another state",
+        "installed a snapshot at {entry} with another state",
     ),
 }
 """Event -> the message that tells its cause from others, and the text of its finding."""
-_REPLAY: Final = "applied entry {index} again after its restart, and has another state"
+_REPLAY: Final = "applied {entry} again after its restart, and has another state"
 _TWICE: Final = "started with entry {index} in its state, and applied it a second time"
 
 
@@ -59,7 +64,7 @@ class LoggedStates:
             ),
             Tick(
                 REPLAYS,
-                "{restarts_compared:restart}, with {entries_replayed:entry/entries} replayed",
+                "{entries_replayed:entry/entries} replayed in {restarts_compared:restart}",
                 is_optional=True,
                 counter="restarts_compared",
             ),
@@ -74,7 +79,7 @@ class LoggedStates:
         facts: Counter[str] = Counter()
         found: list[Finding] = []
         for period in self._periods.of(run):
-            if reports := [*_reports(period.steps)]:
+            if reports := [*_reports(period)]:
                 replays = _replays(reports)
                 facts.update(_facts(reports, replays))
                 firsts = _first_of_each_replica(wrong_states(reports))
@@ -90,7 +95,8 @@ class LoggedStates:
         message, text = _CASES[type(event.body)]
         if isinstance(event.body, EntriesApplied) and wrong.report in replays:
             message, text = _AFTER_RESTART, _REPLAY
-        what = f"{text.format(index=index)} than {wrong.others}"
+        entry = "the beginning of the log" if index == _BEFORE_FIRST else f"entry {index}"
+        what = f"{text.format(entry=entry)} than {wrong.others}"
         right = min(wrong.right, key=lambda report: report.event.node == event.node).event
         doubt = wrong.doubt
         if isinstance(event.body, EntriesApplied) and (start := _own_start(wrong)):
@@ -100,7 +106,7 @@ class LoggedStates:
             "replicas-agree",
             with_quotes(in_group(period, f"{event.node} {what}"), event, right),
             event,
-            index=index,
+            index=None if index == _BEFORE_FIRST else index,
             message=message,
             guarantee=REPLAYS if message == _AFTER_RESTART else AGREED,
             **doubt,
@@ -129,18 +135,26 @@ def _first_of_each_replica(wrong: Sequence[WrongState]) -> Iterator[WrongState]:
         nodes.add(event.node)
 
 
-def _reports(steps: Sequence[Step]) -> Iterator[StateReport]:
-    for step in steps:
+def _reports(period: Period) -> Iterator[StateReport]:
+    """States are compared as text, since a logger may write a number as a string."""
+    for step in period.steps:
         event = step.event
         match body := event.body:
             case EntriesApplied() if body.state is not None:
                 # An entry that it had at its start must leave the state as it was then.
-                yield StateReport(event, max(body.index, step.replay_end), body.state, "applied")
+                index = max(body.index, _position(step.replay_end))
+                yield StateReport(event, index, str(body.state), "applied")
             case SnapshotSaved() if body.state is not None:
-                yield StateReport(event, body.index, body.state, "saved")
-            case NodeStarted(applied=int(index)) | SnapshotInstalled(index=int(index)):
-                if body.state is not None:
-                    yield StateReport(event, index, body.state, "loaded")
+                yield StateReport(event, _position(body.index), str(body.state), "saved")
+            case SnapshotInstalled(index=int(index)) if body.state is not None:
+                yield StateReport(event, index, str(body.state), "loaded")
+            case NodeStarted() if body.state is not None and body.applied is not UNSET:
+                if not (body.applied == 0 and period.zero_may_be_nothing):
+                    yield StateReport(event, _position(body.applied), str(body.state), "loaded")
+
+
+def _position(index: int | None) -> int:
+    return _BEFORE_FIRST if index is None else index
 
 
 def _replays(reports: Sequence[StateReport]) -> list[StateReport]:
@@ -148,22 +162,31 @@ def _replays(reports: Sequence[StateReport]) -> list[StateReport]:
     process had applied.
     """
     highest: dict[str, int] = {}
-    before_process: dict[tuple[str, int], int] = {}
+    before_process: dict[tuple[str, int], int | None] = {}
     replays = []
     for report in reports:
         event, node = report.event, report.event.node
-        passed = before_process.setdefault((node, event.incarnation), highest.get(node, 0))
-        is_start = isinstance(event, Reported) and isinstance(event.body, NodeStarted)
-        is_replay = report.origin == "applied" and report.index <= passed
-        if is_replay or (is_start and report.index > 0 and event.incarnation > 1):
+        passed = before_process.setdefault((node, event.incarnation), highest.get(node))
+        is_replay = report.origin == "applied" and not is_below(passed, report.index)
+        if is_replay or (_is_start(report) and passed is not None and not _is_initial(report)):
             replays.append(report)
-        highest[node] = max(report.index, highest.get(node, 0))
+        if not _is_initial(report):
+            highest[node] = max(report.index, highest.get(node, report.index))
     return replays
+
+
+def _is_start(report: StateReport) -> bool:
+    return isinstance(report.event, Reported) and isinstance(report.event.body, NodeStarted)
+
+
+def _is_initial(report: StateReport) -> bool:
+    """Return whether a node may have this state without having applied anything."""
+    return _is_start(report) and report.index <= 0
 
 
 def _facts(reports: Sequence[StateReport], replays: Sequence[StateReport]) -> dict[str, int]:
     """Count the states that could have differed from that of another process. One state for all
-    entries proves nothing.
+    entries proves nothing, and neither do the states with which new nodes begin.
     """
     if len({report.state for report in reports}) < 2:
         reports = replays = ()
@@ -174,6 +197,7 @@ def _facts(reports: Sequence[StateReport], replays: Sequence[StateReport]) -> di
         "states_compared": sum(
             first_nodes.setdefault(report.index, report.event.node) != report.event.node
             for report in reports
+            if not _is_initial(report)
         ),
         "restarts_compared": len({(each.event.node, each.event.incarnation) for each in compared}),
         "entries_replayed": sum(report.origin == "applied" for report in compared),

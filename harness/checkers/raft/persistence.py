@@ -4,6 +4,8 @@ that it has acknowledged (figure 2, "persistent state").
 Each function returns what is wrong, or ``""``. The caller knows whether a damaged disk excuses it.
 """
 
+from reprise.cluster.raft_events import is_below
+
 
 def lost_term(node: str, term: int, promised: int) -> str:
     """A node that has acted in the term `promised` now reports `term`."""
@@ -20,14 +22,12 @@ def lost_vote(node: str, term: int, vote: str, promised: str) -> str:
     return f"{node} had voted for {promised} in term {term}, but has {found} after the restart"
 
 
-def lost_entry(node: str, last: int, promised: int, when: str = "after the restart") -> str:
+def lost_entry(node: str, last: int | None, promised: int, when: str = "after the restart") -> str:
     """The log of a node that has stored the committed entry `promised` now ends at `last`."""
-    if last >= promised:
+    if not is_below(last, promised):
         return ""
-    return (
-        f"{node} had reported the committed entry {promised} as stored, "
-        f"but its log ends at {last} {when}"
-    )
+    end = "is empty" if last is None else f"ends at {last}"
+    return f"{node} had reported the committed entry {promised} as stored, but its log {end} {when}"
 
 
 def replaced_entry(node: str, last_term: int, promised: int, term: int, when: str) -> str:

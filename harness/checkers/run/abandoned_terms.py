@@ -7,7 +7,15 @@ It needs no order among the events, which only those of one node have.
 from collections.abc import Iterable
 from math import inf
 
-from reprise.cluster.raft_events import BecameLeader, EntriesAppended, NodeStarted, VoteGiven
+from msgspec import UNSET
+
+from reprise.cluster.raft_events import (
+    BecameLeader,
+    EntriesAppended,
+    NodeStarted,
+    VoteGiven,
+    first_of,
+)
 from reprise.cluster.trace import Reported
 
 
@@ -21,18 +29,20 @@ def tails_in(events: Iterable[Reported]) -> int:
 
     def has(group: str, term: int, index: int) -> None:
         begins(group, term, index)
-        last[group, term] = max(index, last.get((group, term), 0))
+        last[group, term] = max(index, last.get((group, term), index))
 
     for event in events:
         body, group = event.body, str(event.body.group)
         if isinstance(body, EntriesAppended):
             has(group, body.entry_term, body.index)
-            begins(group, body.entry_term, body.first or body.index)
-        elif isinstance(body, NodeStarted | VoteGiven | BecameLeader) and body.last_index:
-            if body.last_term is not None:
-                has(group, body.last_term, body.last_index)
-            if isinstance(body, BecameLeader):
-                begins(group, body.term, body.last_index + 1)
+            begins(group, body.entry_term, first_of(body))
+        elif isinstance(body, NodeStarted | VoteGiven | BecameLeader):
+            end, end_term = body.last_index, body.last_term
+            # Entry 0 of term 0 may stand for an empty log, and no later leader replaces a real one.
+            if isinstance(end, int) and isinstance(end_term, int) and (end, end_term) != (0, 0):
+                has(group, end_term, end)
+            if isinstance(body, BecameLeader) and end is not UNSET:
+                begins(group, body.term, 0 if end is None else end + 1)
     return sum(
         any(other == group and later > term and at <= end for (other, later), at in first.items())
         for (group, term), end in last.items()

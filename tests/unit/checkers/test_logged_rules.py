@@ -3,10 +3,12 @@ correct Raft, a late line or a changed disk for one.
 """
 
 import itertools
+import re
 
 import msgspec
 import pytest
 
+from reprise.cluster.raft_events import UNMATCHED_MAP
 from reprise.cluster.raft_lines import events_in
 from reprise.cluster.raft_maps import LogMap
 from reprise.cluster.trace import Fault, Repaired, Reported, RestoreBegun
@@ -267,7 +269,13 @@ CORRECT = {
         "n2 fault disk-empty; n1 leader term=2; n3 leader term=2"
     ),
     "a repair": ACKED + "n2 restart; n2 repair; n2 restart; n2 started last_index=0",
-    "damaged files": "n2 fault disk-flip; n1 applied index=1 state=1; n3 applied index=1 state=2",
+    "a node with damaged files": (
+        ACKED + "n1 applied index=1 state=1; n2 fault disk-flip; n2 restart;"
+        "n2 started term=0 last_index=0; n2 applied index=1 state=2"
+    ),
+    "a number that one logger writes as a string": (
+        'n1 applied index=1 state=7 hash=8; n2 applied index=1 state="7" hash="8"'
+    ),
 }
 
 
@@ -277,12 +285,107 @@ def test_correct_raft_raises_no_alarm(case):
     assert findings(CORRECT[case]) == []
 
 
+INDEXES = re.compile(r"\b(\w*index|first|applied)=(\d+)")
+TERMS = re.compile(r"\b(\w*term)=(\d+)")
+
+
+def lowered(script, numbers, *, to_zero):
+    """Return `script` for a store whose `numbers` begin at 0, and which says null for nothing.
+    With `to_zero`, the lowest of them becomes the very first.
+    """
+    values = {int(number) for _, number in numbers.findall(script)}
+    by = min(values, default=0) if to_zero and 0 not in values else 1
+    return numbers.sub(
+        lambda found: f"{found[1]}={int(found[2]) - by if int(found[2]) else 'null'}", script
+    )
+
+
+def from_zero(script):
+    """Yield `script` with logs from 0, with terms from 0, and with both."""
+    for to_zero in (False, True):
+        logs = lowered(script, INDEXES, to_zero=to_zero)
+        yield from (logs, *(lowered(each, TERMS, to_zero=to_zero) for each in (script, logs)))
+
+
+@pytest.mark.parametrize(("rule", "script"), MISTAKES)
+def test_a_mistake_breaks_its_rule_in_logs_and_terms_that_begin_at_zero(rule, script):
+    """Index 0 and term 0 are values like all others."""
+    # A last term of 0 may mean none, unless some entry has that term.
+    zero = "n3 appended index=50 entry_term=0;"
+    for shifted in from_zero(script):
+        assert causes(zero * ("last_term=0" in shifted) + shifted) == [rule], shifted
+
+
+@pytest.mark.parametrize("case", CORRECT)
+def test_correct_raft_raises_no_alarm_in_logs_and_terms_that_begin_at_zero(case):
+    """As those of openraft and Ratis do."""
+    for shifted in from_zero(CORRECT[case]):
+        assert findings(shifted) == [], shifted
+
+
+ZERO_ACKED = "n2 started; n2 acknowledged term=0 index=0; n1 committed index=0 term=0;"
+MISTAKES_WITH_NOTHING = [
+    ("persistence entry", ZERO_ACKED + "n2 restart; n2 started last_index=NONE applied=NONE"),
+    ("persistence entry", ZERO_ACKED + "n2 voted term=1 candidate=3 last_index=NONE"),
+    (
+        "persistence entry",
+        ZERO_ACKED + "n2 appended index=0 entry_term=0; n2 appended index=0 entry_term=1",
+    ),
+    ("persistence term", "n1 voted term=1 candidate=1; n1 restart; n1 started term=NONE"),
+    ("persistence vote", "n1 voted term=0 candidate=1; n1 restart; n1 started term=NONE vote=null"),
+    ("leader completeness", "n1 committed index=0 term=0; n2 leader term=1 last_index=NONE"),
+    ("stale read", "n1 committed index=0 term=0; n2 read index=NONE term=1"),
+    ("stale read", "n1 read index=NONE read_index=0"),
+    (
+        "vote for a newer log",
+        "n1 voted term=1 candidate=2 last_index=0 last_term=0 candidate_index=NONE",
+    ),
+    ("apply order", "n1 started applied=NONE; n1 applied index=0; n1 applied index=0"),
+    ("apply order", "n1 started applied=0; n1 applied index=0; n1 applied index=0"),
+    (
+        "apply order",
+        "n1 started applied=NONE; n1 applied first=1 index=1; n2 applied index=0; n2 installed",
+    ),
+    (
+        "replicas-agree after a restart",
+        (
+            "n1 started applied=NONE state=0; n1 applied index=0 state=1; n1 restart;"
+            "n1 started applied=0 state=0"
+        ),
+    ),
+]
+
+
+@pytest.mark.parametrize(("rule", "script"), MISTAKES_WITH_NOTHING)
+def test_nothing_is_less_than_entry_zero_and_term_zero(rule, script):
+    """Openraft calls it None, and Ratis -1."""
+    for nothing in ("null", "-1", '"None"'):
+        assert causes(script.replace("NONE", nothing)) == [rule]
+
+
+@pytest.mark.parametrize("nothing", ["null", "-1", "0"])
+def test_a_new_cluster_whose_entry_zero_changes_the_state_raises_no_alarm(nothing):
+    """A store may say 0 for nothing too. n2 gets entry 0 in a snapshot."""
+    start = f"started applied={nothing} last_index={nothing} term=0 state=0"
+    script = (
+        f"n1 {start}; n2 {start}; n1 acknowledged term=0 index={nothing};"
+        "n1 appended first=0 index=0 entry_term=0 term=0; n1 acknowledged term=0 index=0;"
+        "n1 committed index=0 term=0 entry_term=0; n1 applied first=0 index=0 state=1;"
+        "n1 restart; n1 started applied=0 last_index=0 last_term=0 term=0 state=1;"
+        "n1 applied first=1 index=1 state=2; n2 installed index=1 state=2"
+    )
+
+    assert findings(script) == []
+
+
 @pytest.mark.parametrize(
     ("fault", "expected"),
     [
         ("disk-eio", ["election safety", "replicas-agree"]),
         ("remove", ["election safety", "replicas-agree"]),
+        ("disk-flip", ["election safety", "replicas-agree"]),
         ("disk-old", ["replicas-agree"]),
+        ("disk-truncate", ["replicas-agree"]),
     ],
 )
 def test_the_rules_go_on_after_a_fault_as_far_as_it_allows(fault, expected):
@@ -293,6 +396,21 @@ def test_the_rules_go_on_after_a_fault_as_far_as_it_allows(fault, expected):
     )
 
     assert causes(script) == expected
+
+
+def test_flipped_bits_at_one_node_excuse_nothing_that_another_has_promised_before():
+    """The pass would say how many events it has left out."""
+    script = "n1 voted term=2 candidate=1; n3 fault disk-flip; n3 restart; n3 started;"
+
+    assert causes(script + "n1 voted term=2 candidate=2") == ["one vote per term"]
+    assert LoggedRules(Periods(CLUSTERS)).check(run_of(script)).facts["events_after_damage"] == 1
+
+
+def test_a_damaged_node_counts_again_once_it_is_replaced():
+    """Its new disk is whole."""
+    script = "n2 fault disk-flip; n2 fault remove; n2 restart; n2 started; n2 restart; n2 started;"
+
+    assert causes(script + "n2 applied index=1; n2 applied index=1") == ["apply order"]
 
 
 def test_a_replaced_member_counts_again_from_its_next_start():
@@ -393,11 +511,17 @@ def test_only_an_event_that_could_have_broken_a_rule_counts_as_a_check(script, c
         ("n1 leader term=1; n2 leader epoch=1", "unknown"),
         ("n1 started applied=0; n1 aplied index=1", "unknown"),
         ("n1 leader term=1; n2 leader term=1; n3 leader", False),
+        ("n1 applied idx=1", "unknown"),
+        ("n1 apply index=1", "unknown"),
+        ("n1 applied index=1; n1 elected term=1", "unknown"),
+        ("n1 applied index=1; n1 follower term=1; n1 Leader term=1; n1 leader; n1 ready", True),
+        ("n1 follower term=1; n1 candidate term=2; n1 leader term=2; n1 stopped term=2", True),
+        ("n1 Follower term=1; n1 Leader term=2; n1 ready index=1", True),
         ("n1 started; n1 leader; n1 stopped", True),
     ],
 )
 def test_a_malformed_event_forbids_a_pass(script, valid):
-    """The last program has a field raft in its log, but prints no events."""
+    """The last programs have another use for the field raft, mostly for their role."""
     assert LoggedRules(Periods(CLUSTERS)).check(run_of(script)).valid == valid
 
 
@@ -422,6 +546,16 @@ def test_replays_are_counted_by_restarts_and_entries():
     assert facts == {"states_compared": 1, "restarts_compared": 1, "entries_replayed": 2}
 
 
+def test_a_first_start_replays_nothing_and_its_state_is_no_agreement():
+    """Entry 0 was not applied before, and new nodes begin alike."""
+    script = (
+        "n1 started applied=null state=0; n2 started applied=null state=0;"
+        "n1 applied index=0 state=1; n1 applied index=1 state=2; n1 snapshot index=0 state=1"
+    )
+
+    assert not any(LoggedStates(Periods(CLUSTERS)).check(run_of(script)).facts.values())
+
+
 def test_a_state_that_never_changes_earns_no_tick():
     """It could not have differed."""
     script = (
@@ -442,14 +576,21 @@ def with_lines(script, *lines, log_map=None):
 
 
 @pytest.mark.parametrize(
-    ("whole", "broken", "valid"), [(0, 1, True), (0, 2, "unknown"), (5, 5, True), (5, 6, "unknown")]
+    ("whole", "broken", "end", "valid"),
+    [
+        (0, 1, "", True),
+        (0, 1, "}", "unknown"),
+        (0, 2, "", "unknown"),
+        (5, 5, "}", True),
+        (5, 6, "}", "unknown"),
+    ],
 )
 def test_lines_that_are_no_json_are_malformed_unless_kills_or_other_output_explain_them(
-    whole, broken, valid
+    whole, broken, end, valid
 ):
     """One process has printed them."""
     good = [f'{{"raft":"applied","index":{index}}}' for index in range(1, whole + 1)]
-    bad = ['{"raft":"applied","index":9,"state":x0b59}'] * broken
+    bad = ['{"raft":"applied","index":9,"state":x0b59' + end] * broken
 
     assert with_lines("n1 started applied=0", *good, *bad).valid == valid
 
@@ -461,7 +602,18 @@ def test_a_map_that_captures_the_wrong_text_forbids_a_pass():
     verdict = with_lines("", "snapshot complete up to: index=51", log_map=log_map)
 
     assert verdict.valid == "unknown"
-    assert "raft_events: Expected `int`" in verdict.evidence[0]["what"]
+    assert "raft_events: Expected `int" in verdict.evidence[0]["what"]
+
+
+def test_a_map_that_has_matched_nothing_forbids_a_pass():
+    """The reason names the map, and no malformed event."""
+    mark = Reported(at_ns=1, node="n1", incarnation=1, body=UNMATCHED_MAP)
+    run = msgspec.structs.replace(run_of(""), raft_events=[mark])
+
+    verdict = LoggedRules(Periods(CLUSTERS)).check(run)
+
+    assert (verdict.valid, verdict.facts["malformed_events"]) == ("unknown", 0)
+    assert "no line of the log has matched the map" in verdict.evidence[0]["what"]
 
 
 def test_an_entry_that_a_start_had_and_applies_again_is_named_so():

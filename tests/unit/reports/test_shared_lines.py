@@ -37,7 +37,7 @@ def test_a_line_has_the_evidence_of_the_events_and_then_that_of_the_client():
     """The rules of Raft follow the two lines about replicas."""
     assert lines_of(run_with(WITH_CLIENT, STATES | ASKED)) == [
         f"✓ {AGREED}: 5 states at equal indexes; local_state: 3 comparisons",
-        f"✓ {REPLAYS}: 2 restarts, with 7 entries replayed; local_state: 1 restart after a crash",
+        f"✓ {REPLAYS}: 7 entries replayed in 2 restarts; local_state: 1 restart after a crash",
         f"✓ {KEPT_RULES}: 9 checks of 8 events",
         f"– {SURVIVED}: ",
     ]
@@ -46,19 +46,19 @@ def test_a_line_has_the_evidence_of_the_events_and_then_that_of_the_client():
 @pytest.mark.parametrize(
     ("checkers", "facts", "expected"),
     [
-        (WITHOUT_CLIENT, STATES, f"✓ {REPLAYS}: 2 restarts, with 7 entries replayed"),
-        (WITHOUT_CLIENT, STATES | {"restarts_compared": 0}, f"– {REPLAYS}: "),
+        (WITHOUT_CLIENT, STATES, f"✓ {REPLAYS}: 7 entries replayed in 2 restarts"),
+        (WITHOUT_CLIENT, STATES | {"entries_replayed": 0}, f"– {REPLAYS}: "),
         (WITHOUT_CLIENT, EVENTS, f"– {REPLAYS} (needs local_state): "),
         (WITH_CLIENT, EVENTS | ASKED, f"✓ {REPLAYS}: 1 restart after a crash"),
         (
             WITH_CLIENT,
-            STATES | ASKED | {"restarts_compared": 0},
+            STATES | ASKED | {"entries_replayed": 0},
             f"✓ {REPLAYS}: 1 restart after a crash",
         ),
         (
             WITH_CLIENT,
             STATES | {"replays_without_hint": 1},
-            f"✓ {REPLAYS}: 2 restarts, with 7 entries replayed",
+            f"✓ {REPLAYS}: 7 entries replayed in 2 restarts",
         ),
     ],
 )

@@ -30,15 +30,15 @@ def judge(*lines):
 @pytest.mark.parametrize(
     ("line", "what"),
     [
-        ('{"raft":"leader"}', "`leader` cannot be read: Object missing required field `term`"),
-        ('{"raft":"leader","term":"3"}', "`leader` cannot be read: Expected `int`, got `str`"),
+        ('{"raft":"voted"}', "`voted` cannot be read: Object missing required field `term`"),
+        ('{"raft":"leader","term":"x"}', "`leader` cannot be read: Expected `int`, got `str`"),
         ('{"raft":"leader","term":None}', "`leader` cannot be read: it is no JSON object"),
         (
             '{"raft":"comitted","index":1}',
             "`comitted` is no kind of event; did you mean `committed`",
         ),
-        (r'{"msg":"{\"raft\":\"leader\",\"term\":3}"}', "`leader` is escaped inside another"),
-        ("{'raft': 'leader', 'term': 3}", "`leader` has single quotes"),
+        ('{"fields":{"raft":"applied"}}', "`applied` cannot be read: Object missing required"),
+        ("{Raft:leader Term:3}", "`leader` cannot be read: its form is unknown"),
     ],
 )
 def test_an_event_that_cannot_be_read_is_a_problem(line, what):
@@ -79,6 +79,15 @@ def test_what_is_missing_gets_advice_with_its_rules():
     assert not any("`first`" in advice or "`vote`" in advice for advice in found.advice)
 
 
+def test_no_advice_asks_for_a_field_that_is_printed_as_null():
+    """The disk is empty at a first start."""
+    found = judge('{"raft":"started","applied":null,"last_index":null,"state":null}')
+
+    assert [advice for advice in found.advice if "in `started`" in advice] == [
+        "`term`, `vote` in `started` would add to: persistence"
+    ]
+
+
 def test_the_advice_has_the_kinds_of_the_protocol_and_the_rules_of_its_page():
     """A new kind or rule needs its advice."""
     page = (Path(__file__).parents[3] / "docs/raft-events.md").read_text()
@@ -91,7 +100,7 @@ def test_the_advice_has_the_kinds_of_the_protocol_and_the_rules_of_its_page():
     assert {rule for kind in KINDS for rule in rules_of(kind)} == rules
 
 
-def lint_of(folder, nodes, *, at_start="", at_write="", at_stop=""):
+def lint_of(folder, nodes, *, at_start="", at_write="", at_stop="", log_map=""):
     """Return the verdict on a store that prints these lines at these times."""
     log = folder / "node.log"
     log.write_text(f"{at_start}\n")
@@ -102,7 +111,7 @@ def lint_of(folder, nodes, *, at_start="", at_write="", at_stop=""):
         return True
 
     slot = SimpleNamespace(
-        service=SimpleNamespace(raft_events=""),
+        service=SimpleNamespace(raft_events=log_map),
         name="n1",
         host=SimpleNamespace(log=log),
         log_end=lambda: log.stat().st_size,
@@ -131,6 +140,14 @@ def test_a_write_without_an_event_is_a_sign_of_a_buffer(tmp_path, at_write):
     found = lint_of(tmp_path, 3, at_start=APPLIED, at_write=at_write)
 
     assert any("buffered" in advice for advice in found.advice) == (not at_write)
+
+
+@pytest.mark.parametrize(("nodes", "at_start"), [(1, "ready"), (3, "ready"), (3, APPLIED)])
+def test_a_map_that_matches_no_line_is_a_problem(tmp_path, nodes, at_start):
+    """Other events do not make up for it."""
+    [problem] = lint_of(tmp_path, nodes, at_start=at_start, log_map="etcd").problems
+
+    assert "no line of the log has matched the map" in problem.what
 
 
 def test_only_a_replicated_system_without_events_hears_of_them(tmp_path):

@@ -35,6 +35,14 @@ def found(lines, described=""):
         b"12:00:01 INFO " + APPLIED + b" done",
         b"\x1b[32mspan{node=1}: " + APPLIED + b"\x1b[0m",
         b'{"first": 5, "index": 5, "level": {"name": "info"}, "raft": "applied"}',
+        b'INFO node{id="n1"}: ' + APPLIED,
+        b'{"raft":"applied","index":"5","first":"Some(5)"}',
+        b'{"level":"INFO","events":[' + APPLIED + b"]}",
+        rb'{"log":"{\"msg\":\"{\\\"raft\\\":\\\"applied\\\",\\\"index\\\":5,\\\"first\\\":5}\"}"}',
+        rb'{"log":"\u001b[3mraft\u001b[0m=applied index=5 first=5\n"}',
+        b"INFO [raft=applied, index=5, first=5] done",
+        b"index=5 cached first=5 raft=applied",
+        b'INFO store: event=Event { raft: "applied", index: 5, first: Some(5) }',
     ],
 )
 def test_text_around_an_event_and_further_fields_are_ignored(line):
@@ -74,12 +82,16 @@ def test_an_event_behind_a_cut_one_tells_that_one_is_missing():
     ("line", "error"),
     [
         (b'{"raft":"applied"}', "missing required field `index`"),
-        (b'{"raft":"applied","index":"5"}', "Expected `int`, got `str`"),
+        (b'{"raft":"applied","index":"five"}', "Expected `int`, got `str`"),
         (b'{"raft":"applied","index":-1}', "Expected `int` >= 0"),
         (b'{"raft":"applied","index":5,"first":6}', "`first` must be"),
         (b'{"raft":"appended","index":9000000000,"first":1,"entry_term":1}', "`first` must be"),
-        (b'{"raft":"aplied","index":5}', "Invalid value 'aplied'"),
-        (b'{"raft":"unread","line":""}', "Invalid value 'unread'"),
+        (b'{"raft":"aplied","index":5}', "did you mean `applied`?"),
+        (b'{"raft":"unread","index":5}', "`unread` is no kind of event"),
+        (b"index=4 raft=applied index=5", "two values for `index`"),
+        (b'{"Raft":"applied","Index":5}', "its form is unknown"),
+        (b"INFO map[index:5 raft:applied]", "its form is unknown"),
+        (b'{:raft=>"applied", :index=>5}', "its form is unknown"),
     ],
 )
 def test_a_malformed_event_is_kept_with_its_mistake(line, error):
@@ -87,6 +99,28 @@ def test_a_malformed_event_is_kept_with_its_mistake(line, error):
     [unread] = found(line)
 
     assert error in unread.error
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        b"[INFO]  agent.server.raft: snapshot complete up to: index=300",
+        b"INFO:raft:applied index 5",
+        b"INFO store::raft: committed, index: 5",
+        b"DEBUG raft::read: index=5",
+        b"listening raft=10.0.0.1:7000 term=3",
+        b'{"logger":"raft","msg":"applied","index":5}',
+    ],
+)
+def test_a_line_that_only_speaks_of_raft_is_no_event(line):
+    """A logger or a module may have that name."""
+    assert found(line) == []
+
+
+@pytest.mark.parametrize("piece", [b"{", b'{"a":', b"a=[", b"a='", b"a=<"])
+def test_a_line_with_endless_brackets_is_no_event(piece):
+    """It ends neither in an error nor in a long search."""
+    assert all(isinstance(each, UnreadLine) for each in found(piece * 2000 + b" raft=applied"))
 
 
 def test_a_missing_vote_is_not_the_same_as_no_vote():
@@ -148,6 +182,29 @@ def test_the_map_of_hashicorp_finds_the_term_of_a_leader_in_old_releases_too():
         SnapshotSaved(index=300),
         SnapshotInstalled(),
     ]
+
+
+def test_a_map_sees_no_colours_and_goes_before_the_fields_of_a_line():
+    """It may add what the line does not say."""
+    described = {"voted": {"line": r"term=(?P<term>\d+) for=(?P<candidate>\w+)", "synced": False}}
+    line = b"raft=voted \x1b[3mterm\x1b[0m\x1b[2m=\x1b[0m0 for=n2"
+
+    assert found(line, described) == [VoteGiven(term=0, candidate="n2", synced=False)]
+
+
+@pytest.mark.parametrize(
+    ("pattern", "anchored"),
+    [
+        (r".*a", r"^.*a"),
+        (r"(?i)(.+?)a|b|.*c", r"(?i)^(.+?)a|b|^.*c"),
+        (r"a(b|.*c)[|].*\|.*", r"a(b|.*c)[|].*\|.*"),
+    ],
+)
+def test_leading_dots_of_a_pattern_are_tried_once_for_a_line(pattern, anchored):
+    """Otherwise the time grows with the square of the line's length."""
+    [compiled] = LogMap({"started": pattern})._patterns
+
+    assert compiled.line.pattern == anchored
 
 
 def test_a_mapped_line_may_look_like_the_rest_of_an_event():

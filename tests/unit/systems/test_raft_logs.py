@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from reprise.cluster.raft_events import BecameLeader, UnreadLine
+from reprise.cluster.raft_events import UNMATCHED_MAP, BecameLeader, EntriesApplied, UnreadLine
 from reprise.cluster.worlds.log_times import BLOCK_BYTES, LogMarks
 from reprise.cluster.worlds.system.node import Incarnation
 from reprise.cluster.worlds.system.raft_logs import RaftLogs
@@ -105,6 +105,39 @@ def test_a_program_that_has_another_use_for_the_field_has_no_events(log):
     assert log.reader.so_far() == []
     blocks_read = log.blocks_read
     assert (log.reader.so_far(), log.blocks_read) == ([], blocks_read)
+
+
+def test_a_number_that_a_kill_has_cut_is_not_joined_with_the_next_output(log):
+    """Fields without braces do not show where they end."""
+    log.launch(0)
+    log.write(5, b"raft=applied index=11\nraft=applied index=1")
+    log.launch(10)
+    log.write(20, b"2027 INFO raft=leader term=2\n")
+
+    assert [body for _, _, body in log.read()] == [
+        EntriesApplied(index=11),
+        UnreadLine(line="raft=applied index=1"),
+        BecameLeader(term=2),
+    ]
+
+
+def test_the_lines_that_name_a_role_are_not_kept(log):
+    """A report would show them as malformed events."""
+    log.launch(0)
+    log.write(5, b'{"raft":"follower","term":1}\n{"raft":"leader"}\n' + leader(1))
+
+    assert log.read() == [(5, 1, BecameLeader(term=1))]
+
+
+def test_a_map_that_has_matched_no_line_leaves_a_mark_once_the_run_is_over(log):
+    """Until then, its line may still come."""
+    log.slot.service.raft_events = {"leader": r"won term (?P<term>\d+)"}
+    log.launch(0)
+    log.write(5, b"won the term 1\n")
+    assert (log.reader.so_far(), log.read()) == ([], [(1, 1, UNMATCHED_MAP)])
+    log.write(9, b"won term 2\n")
+
+    assert log.read() == [(9, 1, BecameLeader(term=2))]
 
 
 def test_a_store_whose_only_events_are_malformed_is_told_so(log):
