@@ -53,7 +53,7 @@ def events_in(
     end = -1
     for line in lines.split(b"\n"):
         start, end = end + 1, end + 1 + len(line)
-        cuts = [offset - start for offset in launches if start < offset <= end]
+        cuts = launches and [offset - start for offset in launches if start < offset <= end]
         events = _events_after_kill(line, max(cuts), log_map) if cuts else _events_of(line, log_map)
         for event in events:
             yield end, event
@@ -94,13 +94,15 @@ def _events_of(line: bytes, log_map: LogMap | None) -> list[Found]:
     if log_map and (mapped := _mapped_events(line, log_map)):
         return mapped
     if _KEY.search(line):
-        event = _plain_event(line)
-        return [event] if event else _logged_events(line.decode(errors="replace"))
+        if event := _plain_event(line):
+            return [event]
+        if events := _logged_events(line.decode(errors="replace")):
+            return events
     return [_unread(line.decode(errors="replace"))] if _is_rest_of_object(line) else []
 
 
 def _plain_event(line: bytes) -> RaftEvent | None:
-    """Read the commonest form, in a tenth of the time that `_logged_events` needs."""
+    """Read the commonest form, much faster than `_logged_events` would."""
     text = line[line.find(b"{") :]
     try:
         return None if SPELT_VALUE.search(text) else _decode(text)
