@@ -10,6 +10,7 @@ from itertools import islice
 from typing import BinaryIO, NamedTuple
 
 from reprise.cluster.backtraces import UNCAUGHT, LoggedCrash, announces_uncaught, crashes_by_row
+from reprise.cluster.colours import without_colours
 from reprise.cluster.error_line import announced_error
 from reprise.cluster.masking.active_masks import cut_to, masked
 from reprise.cluster.systems.log_errors import LOG_ERRORS
@@ -25,9 +26,6 @@ _FOLLOWING = 40
 _COMPARED_MAX = 20_000
 _NUMBER = re.compile(r"\b\w*\d\w*")
 
-_COLOUR = re.compile(rb"\x1b\[[0-9;?]*[A-Za-z]")
-_SPELT_COLOUR = re.compile(rb"(?:\\u001[bB]|\\x1[bB]|\\033|#033)\[[0-9;]*m")
-"""A colour as JSON and syslog write it."""
 _CONTROLS = bytes([*range(9), *range(11, 32), 127])
 _SPACES = bytes.maketrans(_CONTROLS, b" " * len(_CONTROLS))
 _EXCEPTION = re.compile(r"\b(\w+(?:Error|Exception|\.error)(?::.*)?)$")
@@ -109,11 +107,7 @@ def _blocks(log: BinaryIO, end: int) -> Iterator[bytes]:
 
 def undecorated(block: bytes) -> bytes:
     """Return `block` without colours, and with spaces for control characters."""
-    if b"\x1b" in block:
-        block = _COLOUR.sub(b"", block)
-    if b"\\" in block or b"#033" in block:
-        block = _SPELT_COLOUR.sub(b"", block)
-    return block.translate(_SPACES)
+    return without_colours(block).translate(_SPACES)
 
 
 def _lines(block: bytes) -> list[str]:
