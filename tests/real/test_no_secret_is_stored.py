@@ -29,6 +29,7 @@ said = " ".join(known.get(name, "") for name in open(f"{here}/names").read().spl
 print("settings:", said, json.dumps(said), os.getenv("LISTED"), flush=True)
 if os.path.exists(sys.argv[3]):
     print("built with", open(sys.argv[3]).read())
+print(json.dumps({"raft": "voted", "term": 1, "candidate": said[:100].rpartition(" ")[0]}))
 settings = f"{sys.argv[2]}/settings"
 if os.path.exists(settings) and not os.path.getsize(settings):
     sys.exit(f"fatal: lost {said}")
@@ -62,7 +63,7 @@ http.server.ThreadingHTTPServer((sys.argv[1], 8000), Handler).serve_forever()
 SYSTEM = """
 import os, sys
 from pathlib import Path
-from reprise import HttpClient, System
+from reprise import Fail, HttpClient, System
 
 HERE = Path(__file__).parent
 VALUES = [os.getenv(name, "") for name in (HERE / "names").read_text().split()]
@@ -70,6 +71,8 @@ VALUES = [os.getenv(name, "") for name in (HERE / "names").read_text().split()]
 class Client(HttpClient):
     def add(self, element):
         print("client:", *VALUES, file=sys.stderr)
+        if element % 3 == 2:
+            raise Fail(f"no access with {VALUES}")
         self.post(f"/{element}")
 
     def elements(self):
@@ -189,6 +192,8 @@ def test_a_night_stores_no_secret(project):
     assert project.leaks() == []
     assert "settings: *** ***" in project.stored("build.txt").read_text()
     assert f'***" {LISTED}' in project.stored("node.log").read_text()
+    assert "no access with ['***'" in project.stored("history.jsonl").read_text()
+    assert '"candidate":"***' in project.stored("trace.jsonl").read_text()
 
 
 def test_a_night_stores_no_password_of_its_plan_or_of_a_configuration(tmp_path):
