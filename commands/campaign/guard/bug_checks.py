@@ -33,7 +33,7 @@ _AFTER_A_FAILURE_S: Final = 20.0
 
 
 class BugChecks:
-    """Judges each cause of the scratch `night` once. The nights have left the memory `past`."""
+    """Judges the causes of the scratch `night`. The nights have left the memory `past`."""
 
     def __init__(
         self, plan: NightPlan, night: NightFolder, past: CauseMemory, judge: BaseJudge
@@ -41,6 +41,8 @@ class BugChecks:
         self._plan, self._night, self._past, self._judge = plan, night, past, judge
         self._before = {(cause.entry, cause.signature): cause for cause in past.causes}
         self._judged: dict[tuple[str, str], Judgement] = {}
+        self._by_reproducer: set[tuple[str, str]] = set()
+        """The fixed causes whose judgement rests on their absence. It ends when they show."""
 
     @property
     def has_failed(self) -> bool:
@@ -50,7 +52,7 @@ class BugChecks:
     def judge_seen(self, *, is_plan_changed: bool) -> None:
         """Judge the causes that have shown since the last call."""
         memory = self._memory()
-        seen = self._unjudged(memory)
+        seen = self._take_unjudged(memory)
         variants = {_key(cause): self._open_originals(cause, seen) for cause in seen}
         seen.sort(key=lambda cause: (bool(variants[_key(cause)]), self._urgency(cause)))
         for cause in seen:
@@ -67,7 +69,7 @@ class BugChecks:
     def leave_unjudged(self) -> None:
         """Note the causes that have shown, and that an interruption has kept from their turn."""
         memory = self._memory()
-        for cause in self._unjudged(memory):
+        for cause in self._take_unjudged(memory):
             unknown = Judgement("unknown", "it shows, and was not tested on the base")
             self._note(cause, self._that_of_its_bug(cause, memory) or unknown)
 
@@ -80,6 +82,7 @@ class BugChecks:
             is_tried = lead.is_lead and lead.entry in entries and lead.example.can_run
             if not is_tried or lead.state != "fixed" or lead.bug in shown:
                 continue
+            self._by_reproducer.add(_key(lead))
             own = [part for part in observations if part.entry == lead.entry]
             clean = sum(part.reproduced.get(lead.signature, Sample()).clean for part in own)
             problem = "".join(part.problems.get(lead.signature, "") for part in own)
@@ -111,12 +114,14 @@ class BugChecks:
             or not any(_is_one_cure(check.cure, earlier.cure) for earlier in checks[:number])
         ]
 
-    def _unjudged(self, memory: CauseMemory) -> list[KnownCause]:
-        return [
-            cause
-            for cause in filter(memory.fails_night, memory.causes)
-            if cause.last_seen.night == self._night.path.name and _key(cause) not in self._judged
-        ]
+    def _take_unjudged(self, memory: CauseMemory) -> list[KnownCause]:
+        """Return the causes that have shown, and that no judgement has taken into account."""
+        failing = filter(memory.fails_night, memory.causes)
+        seen = [cause for cause in failing if cause.last_seen.night == self._night.path.name]
+        for key in self._by_reproducer.intersection(map(_key, seen)):
+            self._by_reproducer.remove(key)
+            self._judged.pop(key, None)
+        return [cause for cause in seen if _key(cause) not in self._judged]
 
     def _check(self, bug: Bug, cause: KnownCause, judgement: Judgement, store: Path) -> Check:
         state, words, cure = judgement

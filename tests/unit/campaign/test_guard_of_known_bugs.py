@@ -9,6 +9,7 @@ from remembered_nights import Nights
 
 from reprise.commands.campaign.guard import bug_checks
 from reprise.commands.campaign.guard.against_base import Judgement
+from reprise.harness.records.night_evidence import Observation, Sample
 
 
 @pytest.fixture
@@ -75,3 +76,37 @@ def test_a_bug_that_is_back_on_the_base_speaks_for_its_other_symptoms(monkeypatc
     result = guarded(monkeypatch, nights, "one:stale", {"stale": "on the base"})
 
     assert result == (["on the base"], {"stale": "back"})
+
+
+@pytest.mark.parametrize("symptom", ["one:lost", "one:stale"])
+@pytest.mark.parametrize("clean", [99, 0], ids=["passes", "proves nothing"])
+@pytest.mark.parametrize("state", ["back", "unknown"], ids=["to the end", "interrupted"])
+def test_a_fixed_bug_counts_although_only_a_later_run_shows_it(
+    monkeypatch, nights, symptom, clean, state
+):
+    """Its old reproducer has run first, and has not shown it."""
+    nights("c2", clean=["one:lost"])
+    past = nights.memory
+    reproduced = {cause.signature: Sample(runs=99, clean=clean) for cause in past.causes}
+    observations = [Observation(entry="one", reproduced=reproduced)]
+    monkeypatch.setattr(bug_checks, "observations_of", lambda _: observations)
+    monkeypatch.setattr(bug_checks, "read_memory", lambda *_: nights.memory)
+    base = SimpleNamespace(
+        judge=lambda *_: Judgement("new"), judge_hidden=lambda *_: Judgement("not tested")
+    )
+    base.end_s = inf
+    plan = SimpleNamespace(name="plan", steps=[SimpleNamespace(name="one")])
+    night = SimpleNamespace(path=Path("03"), store=Path("store"))
+    checks = bug_checks.BugChecks(plan, night, past, base)
+    checks.judge_fixed()
+    assert [check.state for check in checks.checks()] == ["still fixed" if clean else "not tested"]
+
+    nights("change", symptom)
+    if state == "back":
+        checks.judge_seen(is_plan_changed=False)
+    else:
+        checks.leave_unjudged()
+
+    # Beside a lead that stays away, a further symptom is a bug of its own.
+    *others, last = [check.state for check in checks.checks()]
+    assert (last, len(others)) == (state, symptom != "one:lost")
