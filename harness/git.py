@@ -2,7 +2,7 @@
 
 import os
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -10,7 +10,17 @@ from reprise.harness.errors import RunFailed, UserMistake
 
 LIMIT_S: Final = 600.0
 """Git may have to copy a large repository."""
-_SETTINGS: Final = ("-c", "core.quotePath=false", "-c", f"core.hooksPath={os.devnull}")
+NOBODY: Final = {
+    f"GIT_{who}_{what}": value
+    for who in ("AUTHOR", "COMMITTER")
+    for what, value in (("NAME", "Reprise"), ("EMAIL", "reprise@localhost"), ("DATE", "@0 +0000"))
+}
+"""The author of our commits. The same files get the same id, so their runs count next night too."""
+_SETTINGS: Final = (
+    *("-c", "core.quotePath=false"),
+    *("-c", f"core.hooksPath={os.devnull}"),
+    *("-c", "core.fsmonitor="),
+)
 _NAMING_A_REPOSITORY: Final = (
     "GIT_DIR",
     "GIT_COMMON_DIR",
@@ -38,9 +48,11 @@ def git_bytes(
     allowed: int = 0,
     stdin: bytes = b"",
     variables: Mapping[str, str] | None = None,
+    locks: Sequence[int] = (),
 ) -> bytes:
     """Return the output of git; `allowed` is an exit code besides 0 that is no failure.
 
+    Git holds the descriptors of `locks` too, in case it outlives this process.
     Raises GitFailed, and RunFailed if git does not end.
     """
     try:
@@ -49,6 +61,7 @@ def git_bytes(
             input=stdin,
             env={**own_environment(), **(variables or {})},
             capture_output=True,
+            pass_fds=locks,
             timeout=LIMIT_S,
             check=False,
         )

@@ -88,7 +88,8 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
     """  # noqa: D301 - click needs the backspace itself
     import msgspec
 
-    from reprise.commands.campaign.bisect.job import BisectionOrder, bisect_run, why_no_overlay
+    from reprise.commands.campaign.bisect.by_hand import bisect_by_hand
+    from reprise.commands.campaign.bisect.job import BisectionOrder, why_no_overlay
     from reprise.commands.campaign.run.real_worlds import ignore
     from reprise.commands.campaign.run.replay import failure_of
     from reprise.commands.campaign.subjects.catalogue import subject_of_run
@@ -104,8 +105,8 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
     )
     if obstacle and values["build"] and not is_ours:
         print_notice(
-            f"{obstacle}, so what the builds of old commits install stays; "
-            "run your build again afterwards"
+            f"{obstacle}, so the builds of old commits can change this machine; "
+            "your own build follows at the end"
         )
     order = BisectionOrder(
         run=folder,
@@ -120,7 +121,7 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
         reach=reach_from(values),
         say=ignore if quiet else partial(click.echo, err=True),
     )
-    result, logs = bisect_run(order)
+    result, logs = bisect_by_hand(order, print_notice)
     headlines = _HEADLINES | (_OF_REFERENCE_CLUSTER if is_ours else {})
     if not (json and quiet):
         click.echo(

@@ -33,12 +33,15 @@ def options_for_worktree(run: RunFolder, name: str, values: Mapping[str, Any]) -
         print_notice(f"{name} gets no worktree, because {reason}")
         return options
     commit, verb = worktree.commit, "is now" if worktree.is_new else "is still"
-    print_notice(
-        printable(f"{commit.id[:7]} {commit.subject} {verb} in the worktree {worktree.top}")
-    )
+    edits = ", with the uncommitted edits that ran," if commit.is_dirty else ""
+    source = f"{commit.id[:7]} {commit.subject}{'' if worktree.lacks_edits else edits}"
+    print_notice(printable(f"{source} {verb} in the worktree {worktree.top}"))
+    if worktree.lacks_edits:
+        print_notice(
+            "the run also had changes that were not committed, and these are missing: "
+            "the debugger may show other lines than those that ran"
+        )
     if worktree.project is None:
-        if commit.is_dirty:
-            print_notice("the run also had changes that were not committed, and these are missing")
         _replay_with_its_reprise(worktree, run, {**values, **options})
     for hunk in read_explanation(run.path).guilty_hunks.get(values["cause"] or "", ()):
         print_notice(printable(f"guilty hunk, as of {hunk.commit[:7]}: {hunk_phrase(hunk)}"))

@@ -51,22 +51,26 @@ def command(
     from reprise.commands.campaign.guard.job import GuardOrder, guard
     from reprise.commands.campaign.nightly.loading import build_and_load
     from reprise.commands.campaign.nightly.night import NightOutput
+    from reprise.commands.campaign.nightly.plan import name_and_build
+    from reprise.commands.campaign.project.checkout_lock import using_checkout
     from reprise.commands.campaign.run.real_worlds import ignore
     from reprise.commands.cli.fitting import from_here
     from reprise.commands.cli.nightly import naming_the_line
     from reprise.commands.cli.nightly_entry import ENTRY_OUTPUT
     from reprise.commands.cli.output import print_notice, print_result
     from reprise.harness.records.guard import INTERRUPTION
-    from reprise.reports.guard_summary import SUMMARY, guard_lines, write_guard_files
+    from reprise.reports.guard_summary import SUMMARY, guard_lines
 
     check_store(store)
-    text, change = read_text(plan), change_since(base, plan)
+    text, say = read_text(plan), ignore if printing["quiet"] else print_notice
     with naming_the_line(plan, text):
-        say = ignore if printing["quiet"] else print_notice
-        loaded, built = build_and_load(plan, text, {"accept": accept}, say)
+        _, build = name_and_build(text)
     output = NightOutput(partial(progress, quiet=printing["quiet"]), print_notice, ENTRY_OUTPUT)
-    result, folder = guard(GuardOrder(loaded, plan, built, change, store, budget_s), output)
-    write_guard_files(result, folder)
+    with using_checkout(plan.parent, print_notice, builds=bool(build)):
+        change = change_since(base, plan)
+        with naming_the_line(plan, text):
+            loaded, built = build_and_load(plan, text, {"accept": accept}, say)
+        result, folder = guard(GuardOrder(loaded, plan, built, change, store, budget_s), output)
     lines = [*guard_lines(result), from_here(f"  summary: {folder / SUMMARY}")]
     data = {**msgspec.to_builtins(result), "folder": str(folder)}
     print_result("\n".join(lines), data, **printing)

@@ -52,6 +52,7 @@ def command(
     from reprise.commands.campaign.nightly.night import NightOutput, begin_night, run_night
     from reprise.commands.campaign.nightly.plan import name_and_build
     from reprise.commands.campaign.nightly.plan_place import note_plan_place
+    from reprise.commands.campaign.project.checkout_lock import using_checkout
     from reprise.commands.campaign.run.real_worlds import ignore
     from reprise.commands.cli.nightly_entry import ENTRY_OUTPUT
 
@@ -60,8 +61,11 @@ def command(
         check_store(store)
         text = read_text(plan)
         with naming_the_line(plan, text):
-            name, _ = name_and_build(text)
-        with only_night(store, name) as was_killed:
+            name, build = name_and_build(text)
+        with (
+            only_night(store, name) as was_killed,
+            using_checkout(plan.parent, print_notice, builds=bool(build)),
+        ):
             if was_killed:
                 say(_KILLED)
                 announcer.post_news(_KILLED)

@@ -88,6 +88,8 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
     """If a night has found a new cause with it: what has changed since the night without."""
     guilty_hunks: dict[str, list[Hunk]] = {}
     """By signature, those that a bisection has found."""
+    edited_commit: str = ""
+    """If a night has run uncommitted edits: the commit that it has made of these files."""
 
 
 def read_explanation(run: Path) -> Explanation:

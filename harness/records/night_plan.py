@@ -57,6 +57,8 @@ class PlanEntry(msgspec.Struct, frozen=True, kw_only=True):
     is_optional: bool = False
     """Whether it is skipped on a machine that cannot run its one world."""
     commit: Commit = Commit()
+    edited_commit: str = ""
+    """If that is dirty: a commit of the files as they are, to which no branch leads."""
     why_no_commit: str = ""
     built_images: frozenset[str] | None = None
     """The ids of the images that the plan's build has made tonight; None without a build."""

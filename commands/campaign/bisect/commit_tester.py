@@ -13,6 +13,7 @@ import sys
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -31,8 +32,10 @@ from reprise.commands.campaign.bisect.commit_runs import (
 )
 from reprise.commands.campaign.bisect.history import History
 from reprise.commands.campaign.bisect.overlay import Overlay
+from reprise.commands.campaign.bisect.overlay_builds import BuildEnd, OverlayBuilds
 from reprise.commands.campaign.bisect.rules import mark_of
 from reprise.commands.campaign.bisect.todays_files import TodaysFiles
+from reprise.commands.campaign.project.building import secrets_of_build
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.run.guarded_shell import guarded_shell
 from reprise.harness.errors import UserMistake
@@ -99,7 +102,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
         """Build and run `commit`. One that hangs must not use up the time of every night."""
         log.write_bytes(b"")
         try:
-            if problem := self._check_out(commit, log) or self._build(log):
+            if problem := self._check_out(commit, log) or self._build(commit, log):
                 self.made[key] = Runs(error=problem)
             else:
                 self._make_runs(key, request, log)
@@ -121,7 +124,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
         self.build_folder.mkdir(parents=True, exist_ok=True)
         return ""
 
-    def _build(self, log: Path) -> str:
+    def _build(self, commit: str, log: Path) -> str:
         """Make the commit ready to run. Return why it cannot run, if it cannot."""
         return ""
 
@@ -169,15 +172,16 @@ class CommitTester(msgspec.Struct, kw_only=True):
             "from reprise.cluster.python_path import restore_python_path; restore_python_path()"
         )
         with hidden_python_path():
-            return self._call(wrapped([sys.executable, "-P", "-c", f"{restore}; {code}"]), log)
+            command = wrapped([sys.executable, "-P", "-c", f"{restore}; {code}"])
+            return self._call(command, log, self._secrets())
 
     def _secrets(self) -> Secrets:
         return secrets_around(self.original, kept=self.kept or ())
 
-    def _call(self, command: Sequence[str], log: Path) -> int:
+    def _call(self, command: Sequence[str], log: Path, secrets: Secrets) -> int:
         """Run `command` and return its exit code. Raises OutOfTime."""
         with (
-            masking(log.parent, self._secrets(), [log.name]),
+            masking(log.parent, secrets, [log.name]),
             log.open("ab") as output,
             subprocess.Popen(
                 command,
@@ -208,6 +212,9 @@ class SystemTester(CommitTester, kw_only=True):
     beside: Collection[str]
     """The files of the project that lie outside the repository."""
     overlay: Overlay | None
+    on_exposure: Callable[[], None]
+    """Is called when a build may change, or has changed, something outside an overlay."""
+    overlay_builds: OverlayBuilds | None = None
     build_began_ns: int = 0
     must_install: bool | None = None
     """See `SystemCommitRequest`. It is known after the first commit, which is the bad one."""
@@ -223,26 +230,37 @@ class SystemTester(CommitTester, kw_only=True):
         of_build = {"build_began_ns": self.build_began_ns, "must_install": bool(self.must_install)}
         super()._make_runs(key, msgspec.structs.replace(request, **of_build), log)
 
-    def _build(self, log: Path) -> str:
+    def _secrets(self) -> Secrets:
+        return secrets_of_build(self.build, self.original, self.kept or ())
+
+    def _build(self, commit: str, log: Path) -> str:
         if self.kept is None:
             self.kept = self._kept_today(log)
         if self.overlay is None:
             self._add_todays_files(self.beside, {})
         for _ in range(_TRIES):
-            if (exit_code := self._try_build(log)) not in _KILLED:
+            if (end := self._try_build(commit, log)).exit_code not in _KILLED:
                 break
-        if exit_code:
-            return "it does not build"
+        if end.obstacle or end.exit_code:
+            return end.obstacle or "it does not build"
         self._add_todays_files(self.today.if_missing, self.today.rules)
         return ""
 
-    def _try_build(self, log: Path) -> int:
+    def _try_build(self, commit: str, log: Path) -> BuildEnd:
         self.build_began_ns = log.stat().st_ctime_ns  # files get their times from a coarser clock
+        if not self.build:
+            if self.overlay:
+                self.overlay.reset()
+            return BuildEnd(0)
         command = guarded_shell(self.build)
-        if self.overlay:
-            self.overlay.reset()
-            command = self.overlay.for_build(command, self._here)
-        return self._call(command, log) if self.build else 0
+        call = partial(self._call, log=log, secrets=self._secrets())
+        if self.overlay is None:
+            self.on_exposure()
+            return BuildEnd(call(command))
+        self.overlay_builds = self.overlay_builds or OverlayBuilds(
+            self.overlay, self.clone.original, self._here, self.on_exposure
+        )
+        return self.overlay_builds.build(command, call, partial(self._check_out, commit, log))
 
     def _as_commit(self, command: Sequence[str]) -> Sequence[str]:
         if self.overlay is None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import tomllib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -32,13 +32,13 @@ from reprise.commands.campaign.bisect.known_cures import (
     try_cures,
     without,
 )
-from reprise.commands.campaign.bisect.old_builds import building_without_overlay
+from reprise.commands.campaign.bisect.old_builds import note_old_build, outdate_old_builds
 from reprise.commands.campaign.bisect.overlay import Overlay, overlay_obstacle
 from reprise.commands.campaign.bisect.reverts import Reverts
 from reprise.commands.campaign.bisect.rules import clean_runs_for_a_step
 from reprise.commands.campaign.bisect.todays_files import TodaysFiles, todays_files
 from reprise.commands.campaign.extras import require_encryption
-from reprise.commands.campaign.project.commits import commit_of_checkout
+from reprise.commands.campaign.project.commits import commit_of_checkout, distrust_of
 from reprise.commands.campaign.project.copies import ProgramCopy, listed
 from reprise.commands.campaign.project.masked_copies import is_closed
 from reprise.commands.campaign.project.private_files import has_private_name
@@ -73,7 +73,7 @@ class BisectionOrder(msgspec.Struct, frozen=True, kw_only=True):
     """The folder in which the user would type `build`."""
     build: str
     with_overlay: bool
-    """See `why_no_overlay`. Without one, the caller must run `build` again afterwards."""
+    """See `why_no_overlay`."""
     with_hunks: bool
     end_s: float
     """By the monotonic clock."""
@@ -91,6 +91,10 @@ class BisectionOrder(msgspec.Struct, frozen=True, kw_only=True):
     made: dict[str, Runs] = {}
     """See `CommitTester.made`. It gets the new runs, and `keep` is called after each commit."""
     keep: Callable[[], None] = ignore
+    on_exposure: Callable[[], None] = ignore
+    """Tells the caller that it must run `build` afterwards: an old one had no overlay, or has
+    reached a server.
+    """
 
 
 def why_no_overlay(run: RunFolder) -> str:
@@ -110,12 +114,12 @@ def testing_commits(order: BisectionOrder) -> Iterator[CommitTester]:
     logs = folder_for_repeats(order.run, ProgramCopy()) / "bisect"
     logs.mkdir(exist_ok=True)
     around = Path(os.path.commonpath([repository, (repository / subfolder).resolve()]))
-    is_exposed = order.build and not order.with_overlay
-    with (
-        building_without_overlay(repository) if is_exposed else nullcontext(),
-        cloned(repository, around) as clone,
-    ):
-        yield _tester(order, clone, subfolder, project, logs)
+    try:
+        with cloned(repository, around) as clone:
+            yield _tester(order, clone, subfolder, project, logs)
+    finally:
+        if order.build:
+            outdate_old_builds(repository)
 
 
 def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
@@ -310,8 +314,14 @@ def _tester(
         root=root,
         beside=beside,
         overlay=Overlay(clone, order.run.path, named) if order.with_overlay else None,
+        on_exposure=partial(_note_exposure, order, repository),
         **setting,
     )
+
+
+def _note_exposure(order: BisectionOrder, repository: Path) -> None:
+    order.on_exposure()
+    note_old_build(repository)
 
 
 def code_of_today(order: BisectionOrder) -> str:
@@ -420,4 +430,7 @@ def _find_project(run: RunFolder, here: Path) -> tuple[Project, Path, Path]:
         below = current if current and root.resolve() in current.parents else None
         if top := below or top_of(root) or top_of((root / project.main).parent):
             return project, top, Path(os.path.relpath(root.resolve(), top))
-    raise UserMistake(f"found no git repository with {project.main}; run bisect in your checkout")
+    raise UserMistake(
+        distrust_of([here, Path(project.root)])
+        or f"found no git repository with {project.main}; run bisect in your checkout"
+    )

@@ -1,17 +1,16 @@
-"""Make sure that the user's next build replaces what a build of an old commit has left, where a
-bisection had to do without an overlay.
+"""Make sure that the user's next build replaces what a build of an old commit has left, where it
+had no overlay, or has reached a server.
 
-Such a build may write to a folder that it shares with the checkout. Its output is then newer than
-the user's sources, and make or cargo would keep it. So the sources get a new time. A mark in the
-folder ``.git`` lets the next night do that for a bisection that was killed.
+Its output may be newer than the user's sources, and make or cargo would keep it. Nor would they
+upload today's program again. So the sources get a new time. A mark in the folder ``.git`` lets the
+next night do that for a bisection that was killed.
 """
 
 from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -22,14 +21,10 @@ from reprise.harness.git import GitFailed, git_text
 _MARK: Final = "reprise-has-built-old-commits"
 
 
-@contextmanager
-def building_without_overlay(repository: Path) -> Iterator[None]:
-    """Let the block build old commits of `repository`, and outdate their output afterwards."""
-    write_atomically(_mark_of(repository), b"")
-    try:
-        yield
-    finally:
-        outdate_old_builds(repository)
+def note_old_build(repository: Path) -> None:
+    """Leave the mark for `outdate_old_builds`."""
+    with suppress(PermissionError):  # then nobody builds there
+        write_atomically(_mark_of(repository), b"")
 
 
 def outdate_old_builds(folder: Path) -> None:

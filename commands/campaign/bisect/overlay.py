@@ -21,7 +21,8 @@ from reprise.cluster.worlds.linux.cleanup import runtime_directory
 from reprise.cluster.worlds.platforms import linux_obstacle
 from reprise.cluster.worlds.waits import TOOL_S, run_within
 from reprise.commands.campaign.bisect.clone import Clone, scratch_folder
-from reprise.commands.campaign.bisect.overlay_mounts import View
+from reprise.commands.campaign.bisect.overlay_mounts import TRAFFIC, View
+from reprise.commands.campaign.bisect.overlay_network import Traffic, traffic_in
 from reprise.commands.campaign.project.files import OUR_PARTS
 from reprise.commands.campaign.project.references import paths_in
 from reprise.commands.campaign.run.swept_folder import remove_tree
@@ -53,14 +54,21 @@ class Overlay:
             folder.mkdir()
             folder.chmod(mode)
 
-    def for_build(self, command: Sequence[str], folder: Path) -> list[str]:
+    def traffic(self) -> Traffic:
+        """Return what the last build has done in its network."""
+        log = self._layers / TRAFFIC
+        return traffic_in(log.read_text(encoding="ascii")) if log.exists() else Traffic()
+
+    def for_build(self, command: Sequence[str], folder: Path, ports: Sequence[int]) -> list[str]:
         """Return what runs a build in `folder` of the checkout.
 
-        It reaches no socket of a daemon such as Docker's, which would write outside the overlay.
+        It reaches no daemon of this machine, which would work outside the overlay, except at these
+        TCP `ports`.
         """
         agent = os.environ.get("SSH_AUTH_SOCK")  # private dependencies need it
         shared = [Path(agent)] if agent else []
-        return self._wrapped(command, folder, self._environments, shared, has_own_processes=True)
+        view = self._view(folder, self._environments, shared)
+        return _in_view(view._replace(opened_ports=ports), command)
 
     def for_runs(self, command: Sequence[str], folder: Path, exchange: Path) -> list[str]:
         """Return what runs Reprise after the build, which may have installed another release.
@@ -72,19 +80,11 @@ class Overlay:
         shared = [*ours, exchange, self._temporary, runtime_directory().parent]
         words = ["env", f"TMPDIR={self._temporary}", *command]
         carried = [*self._environments, self._run]
-        return self._wrapped(words, folder, carried, shared, has_own_processes=False)
+        return _in_view(self._view(folder, carried, shared)._replace(is_build=False), words)
 
-    def _wrapped(
-        self,
-        command: Sequence[str],
-        folder: Path,
-        carried: Sequence[Path],
-        shared: Sequence[Path],
-        *,
-        has_own_processes: bool,
-    ) -> list[str]:
+    def _view(self, folder: Path, carried: Sequence[Path], shared: Sequence[Path]) -> View:
         clone = self._clone
-        view = View(
+        return View(
             layers=str(self._layers),
             checkout=str(clone.original),
             clone=str(clone.folder),
@@ -93,9 +93,7 @@ class Overlay:
             shared=[str(path.resolve()) for path in shared if path.exists()],
             writable=self._writable,
             folder=str(folder),
-            has_own_processes=has_own_processes,
         )
-        return _in_view(view, command)
 
 
 @cache
@@ -138,8 +136,9 @@ def _environments_in(checkout: Path) -> list[Path]:
 
 
 def _likely_written(named: Iterable[str]) -> list[str]:
-    """Return our own folders around the paths in these words and in variables."""
+    """Return the writable folders around the paths in these words and in variables."""
     words = [*named, tempfile.gettempdir(), "/var/tmp", *os.environ.values()]  # noqa: S108 - a name
     paths = {Path(os.path.realpath(path)) for word in words for path in paths_in(word)}
     folders = {next(filter(os.path.isdir, (path, *path.parents))) for path in paths}
+    folders |= {folder.parent for folder in folders if folder.name == "bin"}  # the prefix
     return sorted(str(folder) for folder in folders if os.access(folder, os.W_OK))

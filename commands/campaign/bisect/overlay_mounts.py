@@ -11,22 +11,30 @@ import errno
 import json
 import os
 import signal
+import socket
 import stat
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from hashlib import sha256
+from itertools import islice
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import BinaryIO, Final, NamedTuple
 
 from reprise.cluster.worlds.disks.mounted.mount_table import mount_points
 from reprise.cluster.worlds.linux import abi, entering
+from reprise.commands.campaign.bisect.overlay_network import enter_network, relay
 
 _OF_THE_KERNEL: Final = (Path("/proc"), Path("/sys"), Path("/dev"))
 _SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - it gets an overlay
 _SET_PARENT_DEATH_SIGNAL: Final = 1
 _OF_A_DEAD_MOUNT: Final = (errno.ENOTCONN, errno.ECONNABORTED, errno.ENOENT)
+_FOREIGN_FOLDERS_MAX: Final = 10_000
+"""So many folders of other users are made writable in an overlay without root."""
+TRAFFIC: Final = "traffic"
+"""In the layers: the log of the build's network."""
 
 
 class View(NamedTuple):
@@ -47,8 +55,10 @@ class View(NamedTuple):
     """Folders in which the command is likely to write."""
     folder: str = "/"
     """The current folder of the command."""
-    has_own_processes: bool = True
-    """Whether all processes that the command starts end with it."""
+    is_build: bool = True
+    """Then it has a network of its own, and all processes that it starts end with it."""
+    opened_ports: Sequence[int] = ()
+    """See `enter_network`."""
 
 
 def main() -> None:
@@ -59,10 +69,11 @@ def main() -> None:
             entering.stand_for(os.getuid(), os.getgid())
         entering.call("unshare", abi.NEW_MOUNTS)
         entering.mount("none", "/", flags=abi.RECURSIVE | abi.PRIVATE)
-        entering.change_root(_Tree(view).build())
-        os.chdir(view.folder)
-        if view.has_own_processes:
-            _become_first_process()
+        with Path(view.layers, TRAFFIC).open("ab", buffering=0) as traffic:
+            entering.change_root(_Tree(view).build())
+            os.chdir(view.folder)
+            if view.is_build:
+                _become_first_process(view.opened_ports, traffic)
         for ignored_by_python in (signal.SIGPIPE, signal.SIGXFSZ):
             signal.signal(ignored_by_python, signal.SIG_DFL)
         os.execvp(command[0], command)  # noqa: S606 - that is the job
@@ -70,14 +81,21 @@ def main() -> None:
         sys.exit(str(error))
 
 
-def _become_first_process() -> None:
-    """Return in the first process of a new namespace. When that ends, Linux kills the others."""
+def _become_first_process(opened_ports: Sequence[int], traffic: BinaryIO) -> None:
+    """Return in the first process of a new namespace. When that ends, Linux kills the others.
+
+    Its parent stays in the network of this machine, as the relay.
+    """
     entering.call("unshare", abi.NEW_PROCESSES)
+    outer, inner = socket.socketpair()
     if child := os.fork():
+        inner.close()
+        relay(outer, child, opened_ports, traffic)
         code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
         os._exit(code if code >= 0 else 128 - code)
     entering.call("prctl", _SET_PARENT_DEATH_SIGNAL, signal.SIGKILL.value, 0, 0, 0)
     entering.mount("proc", "/proc", "proc")
+    enter_network(inner, opened_ports)
 
 
 class _Tree:
@@ -87,6 +105,7 @@ class _Tree:
         self._view = view
         self._root = f"{view.layers}/root"
         self._mounts = {*map(Path, mount_points())}
+        self._sockets = _bound_sockets()
 
     def build(self) -> str:
         """Mount everything, and return the root."""
@@ -125,12 +144,8 @@ class _Tree:
 
     def _overlay(self, folder: Path, target: str) -> None:
         upper = self._changes_of(folder)
-        # Linux cannot copy a folder up whose owner does not exist in this user namespace.
-        for wanted in map(Path, self._view.writable):
-            if wanted.is_relative_to(folder):
-                for step in reversed([wanted, *wanted.parents]):
-                    if folder in step.parents:
-                        _make_like(step, upper / step.relative_to(folder))
+        if upper.is_dir() and not any(upper.iterdir()):  # or a build may have removed some since
+            self._copy_folders_up(folder, upper)
         work = tempfile.mkdtemp(dir=self._view.layers)
         layers = [os.open(path, os.O_PATH | os.O_DIRECTORY) for path in (folder, upper, work)]
         names = zip(("lowerdir", "upperdir", "workdir"), layers, strict=True)
@@ -145,6 +160,16 @@ class _Tree:
                 os.close(layer)
         if os.statvfs(target).f_flag & os.ST_RDONLY:
             raise OSError(f"{self._view.layers} cannot hold the changes of an overlay")
+
+    def _copy_folders_up(self, folder: Path, upper: Path) -> None:
+        """Linux cannot do that for a folder whose owner does not exist in this user namespace."""
+        wanted = [path for path in map(Path, self._view.writable) if path.is_relative_to(folder)]
+        steps = {step for path in wanted for step in (path, *path.parents)}
+        folders = sorted(step for step in steps if folder in step.parents)
+        if not entering.has_many_users():
+            folders += islice(_foreign_folders_below(wanted), _FOREIGN_FOLDERS_MAX)
+        for step in folders:
+            _make_like(step, upper / step.relative_to(folder))
 
     def _rebuild(self, folder: Path) -> None:
         try:
@@ -177,6 +202,13 @@ class _Tree:
             # be written there any more.
             if error.errno not in _OF_A_DEAD_MOUNT:
                 raise
+        # An overlay cuts a socket off from its daemon, but a read-only mount does not.
+        for name in self._sockets if self._view.is_build else ():
+            if name.is_relative_to(path):
+                with suppress(OSError):  # it is gone
+                    entering.mount(os.devnull, self._inside(name), flags=abi.BIND)
+        if self._view.is_build and _is_socket(path):
+            entering.mount(os.devnull, self._inside(path), flags=abi.BIND)
 
     def _changes_of(self, folder: Path) -> Path:
         changes = Path(self._view.layers, sha256(os.fsencode(folder)).hexdigest()[:16])
@@ -197,6 +229,39 @@ class _Tree:
     def _made(folder: str | Path) -> str:
         Path(folder).mkdir(parents=True, exist_ok=True)
         return str(folder)
+
+
+def _bound_sockets() -> set[Path]:
+    rows = os.fsdecode(Path("/proc/net/unix").read_bytes()).split("\n")
+    names = {name for row in rows for name in row.split(maxsplit=7)[7:] if name.startswith("/")}
+    return {Path(os.path.realpath(name)) for name in names}
+
+
+def _is_socket(path: Path) -> bool:
+    with suppress(OSError):
+        return path.is_socket()
+    return False
+
+
+def _foreign_folders_below(tops: Iterable[Path]) -> Iterator[Path]:
+    """Yield the folders of other users or groups in which we may write, the nearest first.
+
+    On GitHub's runners, all of Python is like that.
+    """
+    pending, own = deque(tops), (os.geteuid(), os.getegid())
+    seen = {*pending}
+    while pending:
+        with suppress(OSError), os.scandir(pending.popleft()) as entries:
+            for entry in entries:
+                path = Path(entry)
+                if path in seen or not entry.is_dir(follow_symlinks=False):
+                    continue
+                with suppress(OSError):
+                    found = entry.stat()
+                    if (found.st_uid, found.st_gid) != own and os.access(path, os.W_OK):
+                        seen.add(path)
+                        pending.append(path)
+                        yield path
 
 
 def _make_like(original: Path, folder: Path) -> None:

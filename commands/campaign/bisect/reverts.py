@@ -10,17 +10,11 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from reprise.commands.campaign.bisect.hunks import Edit, Edits, edits_in, lines_of, reverted
-from reprise.harness.git import GitFailed, git_bytes
+from reprise.harness.git import NOBODY, GitFailed, git_bytes
 from reprise.harness.records.changes import Hunk, hunk_between
 
 _OF_FILES: Final = ("100644", "100755")
 """The modes of what has lines."""
-NOBODY: Final = {
-    f"GIT_{who}_{what}": value
-    for who in ("AUTHOR", "COMMITTER")
-    for what, value in (("NAME", "Reprise"), ("EMAIL", "reprise@localhost"), ("DATE", "@0 +0000"))
-}
-"""The same revert gets the same id in each clone, so its runs count on the next night too."""
 
 
 class _Change(NamedTuple):

@@ -93,6 +93,7 @@ class BaseJudge:
             if on_base.mark == "bad" and (seen_at.id or not code_of_today(order)):
                 return Judgement("on the base", runs_phrase(on_base))
             if cause.example_night == self._night.path.name and self._plan.shrink_s:
+                self._bisections.build_today()
                 shrink_cause(self._plan, cause, self._night, self._bar)
             self._bar.say(f"{cause.bug}: comparing the change with the base, and then its hunks")
             judgement = self._bisect(self._order(cause))

@@ -6,18 +6,15 @@ committed or not. No branch leads to that commit, and git deletes it in time.
 
 from __future__ import annotations
 
-import shutil
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from reprise.cluster.systems.secrets_around import secrets_around
 from reprise.commands.campaign.bisect.clone import top_of
 from reprise.commands.campaign.bisect.history import History, commit_named, last_common_commit
-from reprise.commands.campaign.bisect.reverts import NOBODY
-from reprise.commands.campaign.project.commits import commit_in
+from reprise.commands.campaign.project.commits import commit_in, commit_of_files, distrust_of
 from reprise.harness.errors import UserMistake
-from reprise.harness.git import git_bytes, git_text
+from reprise.harness.git import git_text
 from reprise.harness.records.night_evidence import Commit
 
 
@@ -41,7 +38,10 @@ def change_since(base: str, plan: Path) -> Change:
     """Return that of the repository with `plan`, or else of the current one. Raises UserMistake."""
     repository = top_of(plan.parent) or top_of(Path.cwd())
     if repository is None:
-        raise UserMistake("guard compares two commits; run it in the git checkout of your program")
+        raise UserMistake(
+            distrust_of([plan.parent, Path.cwd()])
+            or "guard compares two commits; run it in the git checkout of your program"
+        )
     mask = secrets_around(plan.parent).mask()
     head = commit_in(repository).masked(mask)
     merge_base = last_common_commit(repository, commit_named(repository, "--base", base), "HEAD")
@@ -51,19 +51,4 @@ def change_since(base: str, plan: Path) -> Change:
             "a shallow clone needs git fetch --unshallow"
         )
     first = Commit(merge_base, History(repository).subject(merge_base)).masked(mask)
-    return Change(repository, first, head, _commit_of_files(repository, merge_base))
-
-
-def _commit_of_files(repository: Path, parent: str) -> str:
-    """Only files that git tracks count: the others may be secrets, or the output of a build."""
-    index = repository / git_text(repository, "rev-parse", "--git-path", "index")
-    with TemporaryDirectory(prefix="reprise-") as folder:
-        # By the time of an index, git knows which of its entries may be out of date.
-        variables = {**NOBODY, "GIT_INDEX_FILE": shutil.copy2(index, f"{folder}/index")}
-
-        def git(*arguments: str) -> str:
-            return git_bytes(repository, *arguments, variables=variables).decode().strip()
-
-        git("add", "--update")
-        tree = git("write-tree")
-        return git("commit-tree", "--no-gpg-sign", "-p", parent, "-m", "The change", tree)
+    return Change(repository, first, head, commit_of_files(repository, merge_base))

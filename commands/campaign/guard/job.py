@@ -13,15 +13,18 @@ from msgspec.structs import replace
 from reprise.commands.campaign.guard.against_base import BaseJudge
 from reprise.commands.campaign.guard.bug_checks import BugChecks
 from reprise.commands.campaign.guard.change import Change
+from reprise.commands.campaign.guard.folders import drop_programs, new_guard_folder, prune_guards
 from reprise.commands.campaign.guard.scratch_night import begin_scratch_night, short_plan
 from reprise.commands.campaign.nightly.bisecting import Bisections, bisecting
 from reprise.commands.campaign.nightly.causes import try_known_causes
 from reprise.commands.campaign.nightly.entry_budget import run_within_budget
+from reprise.commands.campaign.nightly.equal_files import share_equal_files
 from reprise.commands.campaign.nightly.night import NightOutput, masking_logs
 from reprise.commands.campaign.nightly.passwords import supply_passwords
-from reprise.commands.campaign.nightly.project import Build
 from reprise.commands.campaign.nightly.reproducer_process import REPRODUCERS_SHARE
 from reprise.commands.campaign.nightly.skipping import skipped
+from reprise.commands.campaign.nightly.uncommitted import note_uncommitted
+from reprise.commands.campaign.project.building import Build
 from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.guard import (
@@ -37,6 +40,7 @@ from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import read_memory
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.records.night_progress import EntryOutcome, grade
+from reprise.reports.guard_summary import write_guard_files
 from reprise.reports.night_summary import outcome_phrase
 
 
@@ -58,17 +62,30 @@ class GuardOrder(NamedTuple):
 
 
 def guard(order: GuardOrder, output: NightOutput) -> tuple[GuardResult, Path]:
-    """Return the result, and the store that has its runs. Raises UserMistake."""
-    began_s, plan = time.monotonic(), short_plan(order.plan, order.budget_s)
+    """Return the result, and the folder that has it and its runs. Raises UserMistake."""
+    plan = short_plan(order.plan, order.budget_s)
     if not plan.steps:
         raise UserMistake(f"each entry of {order.file} must fail, so none can guard a change")
     past = read_memory(order.store, plan.name)
-    night = begin_scratch_night(plan, order.store, past, output.notice)
+    with new_guard_folder(order.store, plan.name) as folder:
+        result = _result(order._replace(plan=plan), folder, past, output)
+        if result.grade == "passed":
+            drop_programs(folder)
+        write_guard_files(result, folder)
+        if plan.keep_s:
+            prune_guards(order.store, plan.name, plan.keep_s, time.time())
+        share_equal_files(order.store)
+    return result, folder
+
+
+def _result(order: GuardOrder, folder: Path, past: CauseMemory, output: NightOutput) -> GuardResult:
+    began_s, plan = time.monotonic(), order.plan
+    night = begin_scratch_night(plan, order.store, folder, past, output.notice)
     if order.built.failure:
         checks = [Check(kind="setup", name="build", state="error", words=order.built.failure)]
     else:
         with masking_logs(plan, night), output.progress("guard", len(plan.steps)) as bar:
-            checks = _checks(order._replace(plan=plan), night, past, bar, output)
+            checks = _checks(order, night, past, bar, output)
     if not past.nights:
         words = (
             f"{order.store} has no memory of the plan {plan.name}, so no past bug was tested; "
@@ -77,7 +94,7 @@ def guard(order: GuardOrder, output: NightOutput) -> tuple[GuardResult, Path]:
         checks.append(Check(kind="setup", name="memory", state="unknown", words=words))
     change = order.change
     wall_s = time.monotonic() - began_s
-    return result_of(plan.name, change.base, change.head, checks, wall_s), night.store
+    return result_of(plan.name, change.base, change.head, checks, wall_s)
 
 
 def _checks(
@@ -107,6 +124,7 @@ def _checks(
         except KeyboardInterrupt:
             bugs.leave_unjudged()
             of_setup.append(INTERRUPTION)
+    note_uncommitted(plan, night)
     memory = read_memory(night.store, plan.name)
     failing = {cause.entry for cause in memory.causes if cause.last_seen.night == night.path.name}
     of_bugs = bugs.checks()
@@ -131,9 +149,6 @@ def _run_entry(
     *,
     output: NightOutput,
 ) -> EntryOutcome:
-    if bisections.has_built_old_commit:
-        bisections.build_again(output.notice)
-        bisections.has_built_old_commit = False
     number = plan.steps.index(step)
     bar.at(number, step.name)
     supply_passwords(step)

@@ -4,7 +4,6 @@ the memory, so the nights never learn of a change that may not be merged.
 
 from __future__ import annotations
 
-import shutil
 from pathlib import Path
 from typing import Final
 
@@ -12,7 +11,6 @@ from msgspec.structs import replace
 
 from reprise.commands.campaign.nightly.night import begin_night
 from reprise.commands.campaign.run.real_worlds import Say
-from reprise.commands.campaign.run.timestamps import start_time_now
 from reprise.harness.code_version import release
 from reprise.harness.records.night_causes import FAILING, CauseMemory, KnownCause
 from reprise.harness.records.night_folder import NightFolder
@@ -22,6 +20,7 @@ from reprise.harness.records.night_memory import (
     write_checkpoint,
 )
 from reprise.harness.records.night_plan import NightPlan
+from reprise.harness.records.run_copies import copy_run
 
 _SEARCH_MIN_S: Final = 15.0
 _SHRINK_MAX_S: Final = 20.0
@@ -48,15 +47,15 @@ def short_plan(plan: NightPlan, budget_s: float) -> NightPlan:
     )
 
 
-def begin_scratch_night(plan: NightPlan, store: Path, past: CauseMemory, say: Say) -> NightFolder:
-    """Return a night whose store lies in ``STORE/guards``, and remembers the `past`."""
-    scratch = store.absolute() / "guards" / plan.name / start_time_now()
+def begin_scratch_night(
+    plan: NightPlan, store: Path, scratch: Path, past: CauseMemory, say: Say
+) -> NightFolder:
+    """Return a night in the store `scratch`, which remembers the `past` of `store`."""
     memory = memory_folder(scratch, plan.name)
     memory.mkdir(parents=True)
     write_checkpoint(memory, replace(past, causes=tuple(map(_in_doubt, past.causes))))
     for run, kept in kept_reproducers(store, plan.name).items():
-        # Through hard links, a write to the copy could reach the original.
-        shutil.copytree(kept, scratch / run, symlinks=True)
+        copy_run(kept, scratch / run)
     return begin_night(plan, scratch, say)
 
 

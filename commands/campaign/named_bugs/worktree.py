@@ -9,11 +9,15 @@ from __future__ import annotations
 
 import os
 import shutil
+import stat
+from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from reprise.cluster.atomic_files import replacing
 from reprise.cluster.user_cache import cache_folder
 from reprise.commands.campaign.bisect.job import find_program
+from reprise.commands.campaign.named_bugs.whole_worktree import worktrees_of
 from reprise.commands.campaign.project.commits import has_commit
 from reprise.commands.campaign.project.copies import kept_copy, listed
 from reprise.commands.campaign.project.files import hash_of
@@ -22,7 +26,8 @@ from reprise.commands.campaign.run.other_code import results_with_commits
 from reprise.harness.code_version import environment
 from reprise.harness.errors import UserMistake
 from reprise.harness.git import git_text
-from reprise.harness.records.night_evidence import Commit, digest
+from reprise.harness.records.explanation import read_explanation
+from reprise.harness.records.night_evidence import Commit
 from reprise.harness.records.project import Project
 from reprise.harness.store import RunFolder
 
@@ -40,6 +45,8 @@ class Worktree(NamedTuple):
     """The folder of the project, or that of Reprise for the reference cluster."""
     project: Project | None
     is_new: bool
+    lacks_edits: bool
+    """Whether the run had uncommitted edits that the repository no longer has."""
 
 
 def worktree_of(run: RunFolder, name: str, here: Path) -> Worktree:
@@ -61,25 +68,43 @@ def worktree_of(run: RunFolder, name: str, here: Path) -> Worktree:
         raise UserMistake(f"{repository} lacks {commit.id[:12]}, the commit of {name}; fetch it")
     # The files of a project may lie beside its repository.
     around = os.path.commonpath([repository, (repository / subfolder).resolve()])
-    own = cache_folder() / "worktrees" / digest(str(repository)) / f"{name}-{commit.id[:7]}"
-    top = own.resolve() / repository.relative_to(around)
-    root, is_new = (top / subfolder).resolve(), not (top / ".git").exists()
-    if is_new:
-        # With --force, git does not mind that it still lists a worktree which was deleted.
-        git_text(repository, "worktree", "add", "--force", "--detach", str(top), commit.id)
-    worktree = Worktree(commit, top, root, project, is_new)
-    if project is not None:
-        sources = (kept_copy(run.path, project), repository / subfolder)
-        _complete(worktree, project, sources)
-    return worktree
+    inner = repository.relative_to(around)
+    edited = _edited_commit(run, repository, commit)
+    with worktrees_of(repository) as worktrees:
+        own = worktrees.folder / f"{name}-{(edited or commit.id)[:7]}"
+        top = own / inner
+        root, is_new = (top / subfolder).resolve(), not (top / ".git").exists()
+        sources = (kept_copy(run.path, project), repository / subfolder) if project else ()
+        if is_new:
+            with worktrees.adding(own.name, inner, commit.id, edited or commit.id) as draft:
+                if project is not None:
+                    _complete((draft / inner / subfolder).resolve(), project, sources, is_new=True)
+        if project is not None and (missing := _complete(root, project, sources, is_new=False)):
+            raise UserMistake(
+                f"the run has kept no copy of {listed(missing)}; "
+                f"build your program in {top}, and repeat this command"
+            )
+    return Worktree(commit, top, root, project, is_new, commit.is_dirty and not edited)
 
 
-def _complete(worktree: Worktree, project: Project, sources: tuple[Path, Path]) -> None:
-    """Add the files of the run that the commit lacks, from its kept copy or from the checkout."""
+def _edited_commit(run: RunFolder, repository: Path, commit: Commit) -> str:
+    """Return the commit with the uncommitted edits that `run` had, if `repository` has one."""
+    for folder in (run.path, run.path.parent) if commit.is_dirty else ():  # it may be a shrunk run
+        edited = read_explanation(folder).edited_commit
+        if edited and has_commit(repository, edited):
+            return edited if git_text(repository, "rev-parse", f"{edited}^") == commit.id else ""
+    return ""
+
+
+def _complete(root: Path, project: Project, sources: Sequence[Path], *, is_new: bool) -> list[str]:
+    """Add the files of the run that the commit lacks, from its kept copy or from the checkout.
+
+    Return those that neither has.
+    """
     missing = []
     for name, wanted in project.files.items():
-        target, today = worktree.root / name, sources[-1] / name
-        if hash_of(target) == wanted or (target.exists() and not worktree.is_new):
+        target, today = root / name, sources[-1] / name
+        if hash_of(target) == wanted or (target.exists() and not is_new):
             continue
         alike = [source / name for source in sources if hash_of(source / name) == wanted]
         if name in project.private and today.is_file() and not target.exists():
@@ -87,13 +112,10 @@ def _complete(worktree: Worktree, project: Project, sources: tuple[Path, Path]) 
         # A link of the commit may lead to the user's own files.
         if alike and target.parent.resolve().is_relative_to(cache_folder().resolve()):
             target.parent.mkdir(parents=True, exist_ok=True)
-            target.unlink(missing_ok=True)
-            shutil.copy(alike[0], target)
+            mode = alike[0].stat().st_mode | stat.S_IWUSR  # a kept binary may be read-only
+            with replacing(target, stat.S_IMODE(mode), is_synced=False) as copy:
+                shutil.copyfile(alike[0], copy)
         elif not target.exists() and name not in project.written:
             missing.append(name)
-    restore_modes(project, worktree.root)
-    if missing:
-        raise UserMistake(
-            f"the run has kept no copy of {listed(missing)}; "
-            f"build your program in {worktree.top}, and repeat this command"
-        )
+    restore_modes(project, root)
+    return missing

@@ -14,7 +14,6 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from reprise.cluster.masking.mask import Mask
-from reprise.cluster.systems.secrets_around import secrets_around
 from reprise.commands.campaign.bisect.job import (
     BisectionOrder,
     bisect_run,
@@ -38,7 +37,8 @@ from reprise.commands.campaign.nightly.origins import (
     repository_of,
 )
 from reprise.commands.campaign.nightly.passwords import supply_passwords
-from reprise.commands.campaign.nightly.project import BUILD_LOG, build
+from reprise.commands.campaign.nightly.project import BUILD_LOG
+from reprise.commands.campaign.project.building import build, secrets_of_build
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.commands.campaign.run.real_worlds import Say, ignore, reach_from_environment
@@ -58,20 +58,23 @@ from reprise.harness.store import RunFolder, open_run
 class Bisections:
     """Bisects the causes of one `night`. Its budget counts from `began_s`."""
 
-    def __init__(self, plan: NightPlan, night: NightFolder, bar: ProgressReporter) -> None:
-        self._plan, self._night, self._bar = plan, night, bar
+    def __init__(
+        self, plan: NightPlan, night: NightFolder, bar: ProgressReporter, notice: Say
+    ) -> None:
+        self._plan, self._night, self._bar, self._notice = plan, night, bar, notice
         self._steps = {step.name: step for step in plan.steps}
         self._earlier_turns: dict[tuple[str, str], int] = {}
         self._has_setting: dict[tuple[str, str], bool] = {}
         self._gone: dict[tuple[Blame, str], bool] = {}
         self.began_s = time.monotonic()
-        self.has_built_old_commit = False
-        """Whether that was without an overlay."""
+        self._is_old_build_last = False
+        """Whether the build of an old commit may have left something outside an overlay."""
 
     @contextmanager
     def paused(self) -> Iterator[None]:
-        """Keep the time of the block out of the budget."""
+        """Let the block run today's program, and keep its time out of the budget."""
         paused_s = time.monotonic()
+        self.build_today()
         yield
         self.began_s += time.monotonic() - paused_s
 
@@ -212,16 +215,19 @@ class Bisections:
             return try_commit(order, tonight, clean_needed).mark == "good"
         return False
 
-    def build_again(self, notice: Say) -> None:
-        """Run the plan's build in the user's folder."""
+    def build_today(self) -> None:
+        """Run the plan's build in the user's folder, if an old one has come after it."""
+        if not self._is_old_build_last:
+            return
         step = self._plan.steps[0]
         built = build(self._plan.build, Path(step.folder)).masked(self._mask(step))
+        self._is_old_build_last = False
         log = self._night.path / BUILD_LOG
         with log.open("a", encoding="utf-8") as file:
             file.write(f"\nreprise: the build after the bisection\n{built.output}")
         if built.ending:
             advice = f"see {log}, and run it again"
-            notice(f"after the bisection, the plan's build {built.ending}; {advice}")
+            self._notice(f"after the bisection, the plan's build {built.ending}; {advice}")
 
     def order_for(self, cause: KnownCause, own: KeptBisection) -> BisectionOrder:
         """Return the bisection of `cause`. Raises UserMistake with the reason for none."""
@@ -229,7 +235,6 @@ class Bisections:
         supply_passwords(step)
         setting = setting_of(plan, step, cause, run)
         begin_or_resume(own, cause, run, setting)
-        self.has_built_old_commit |= bool(setting.build) and not setting.with_overlay
         return BisectionOrder(
             run=run,
             cause=cause.example.cause,
@@ -246,7 +251,11 @@ class Bisections:
             without=self._bugs_before(cause),
             made=own.made,
             keep=partial(write_bisection, self._night.store, plan.name, cause, own),
+            on_exposure=self._note_old_build,
         )
+
+    def _note_old_build(self) -> None:
+        self._is_old_build_last = True
 
     def _within(self, share: float, order: BisectionOrder) -> BisectionOrder:
         end_s = time.monotonic() + share * budget_s(self._plan)
@@ -317,7 +326,8 @@ class Bisections:
         return open_run(self._night.store / cause.example.run)
 
     def _mask(self, step: PlanEntry) -> Mask:
-        return secrets_around(Path(step.folder), kept=self._plan.keep_variables).mask()
+        plan = self._plan
+        return secrets_of_build(plan.build, Path(step.folder), plan.keep_variables).mask()
 
 
 @contextmanager
@@ -326,15 +336,14 @@ def bisecting(
 ) -> Iterator[Bisections]:
     """Yield the bisections of `night`.
 
-    Without an overlay they may leave an old program installed, so no budget or Ctrl-C skips the
-    build after them.
+    They may leave an old program on a server, or installed, so no budget or Ctrl-C skips the build
+    after them.
     """
-    bisections = Bisections(plan, night, bar)
+    bisections = Bisections(plan, night, bar, notice)
     try:
         yield bisections
     finally:
-        if bisections.has_built_old_commit:
-            bisections.build_again(notice)
+        bisections.build_today()
 
 
 def _is_final(result: Bisection, made: Mapping[str, Runs]) -> bool:

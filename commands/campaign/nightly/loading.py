@@ -14,12 +14,13 @@ from msgspec.structs import replace
 from reprise.cluster.masking.written import with_stand_ins
 from reprise.cluster.systems.compose.deployment import deployment_in
 from reprise.cluster.systems.compose.engine import images_made_since
-from reprise.cluster.systems.secrets_around import kept_variables, secrets_around
+from reprise.cluster.systems.secrets_around import kept_variables
 from reprise.cluster.systems.system import System
 from reprise.commands.campaign.bisect.old_builds import outdate_old_builds
 from reprise.commands.campaign.nightly.exploration import request_of
 from reprise.commands.campaign.nightly.plan import PlanContext, load_plan, name_and_build
-from reprise.commands.campaign.nightly.project import Build, build, with_commit
+from reprise.commands.campaign.nightly.project import with_commit
+from reprise.commands.campaign.project.building import Build, build, secrets_of_build
 from reprise.commands.campaign.project.systems import load_system
 from reprise.commands.campaign.run.real_worlds import Say
 from reprise.commands.campaign.subjects.known_names import known
@@ -53,12 +54,12 @@ def build_and_load(
             if step.explore is not None:
                 request_of(step)
     except UserMistake as mistake:
-        built = built.masked(secrets_around(plan.parent).mask())
+        built = built.masked(secrets_of_build(build_command, plan.parent).mask())
         raise UserMistake(built.failure or str(mistake)) from None
     systems = _systems_of(loaded)
     kept = frozenset(name for system in systems for name in kept_variables(system))
     images = _built_images(loaded, systems, began_s) if build_command else None
-    mask = secrets_around(plan.parent, kept=kept).mask()
+    mask = secrets_of_build(build_command, plan.parent, kept).mask()
     steps = tuple(
         replace(step, commit=step.commit.masked(mask), built_images=images)
         for step in map(with_commit, loaded.steps)

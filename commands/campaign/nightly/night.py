@@ -15,17 +15,20 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from reprise.cluster.atomic_files import sync_tree
-from reprise.cluster.systems.secrets_around import secrets_around
 from reprise.cluster.worlds.masked_folder import masking
+from reprise.commands.campaign.guard.folders import prune_guards
 from reprise.commands.campaign.nightly.causes import accept_causes, try_known_causes
 from reprise.commands.campaign.nightly.damaged_files import set_damaged_files_aside
 from reprise.commands.campaign.nightly.entry import LOG_FILE, EntryOutput
 from reprise.commands.campaign.nightly.entry_budget import run_within_budget
+from reprise.commands.campaign.nightly.equal_files import share_equal_files
 from reprise.commands.campaign.nightly.passwords import supply_passwords
-from reprise.commands.campaign.nightly.project import BUILD_LOG, Build, inputs_of
+from reprise.commands.campaign.nightly.project import BUILD_LOG, inputs_of
 from reprise.commands.campaign.nightly.pruning import prune
 from reprise.commands.campaign.nightly.skipping import skipped
 from reprise.commands.campaign.nightly.studying import study_bugs
+from reprise.commands.campaign.nightly.uncommitted import note_uncommitted
+from reprise.commands.campaign.project.building import Build, secrets_of_build
 from reprise.commands.campaign.run.full_disk import despite_full_disk
 from reprise.commands.campaign.run.progress import ProgressReporter, ShowProgress
 from reprise.commands.campaign.run.real_worlds import Say
@@ -78,7 +81,7 @@ def run_night(
 
 def masking_logs(plan: NightPlan, night: NightFolder) -> AbstractContextManager[object]:
     """Mask the secrets in the logs of `night` when the block ends."""
-    secrets = secrets_around(Path(plan.steps[0].folder), kept=plan.keep_variables)
+    secrets = secrets_of_build(plan.build, Path(plan.steps[0].folder), plan.keep_variables)
     return masking(night.path, secrets, ("shrink.txt", "steps/*/*.txt"))
 
 
@@ -167,11 +170,12 @@ def _run_entries(
         [row] = [row for row in view_of(plan, night).rows if row.number == number]
         bar.say(f"{step.name}: {row.grade} in {outcome.wall_s:.1f} s")
         accept_causes(plan, number, night, bar)
+        note_uncommitted(plan, night)
         save_memory(store, plan.name, has_ended=False)
 
 
 def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: ProgressReporter) -> None:
-    """Write memory and pages, and delete old nights."""
+    """Write memory and pages, and delete old nights and guards."""
     save_memory(store, plan.name)
     write_pages(plan, night)
     # Nobody watches a night, so it installs nothing for a picture.
@@ -181,11 +185,13 @@ def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progres
 
         if write_trends(store, plan.name, night.path / "trends.png"):
             write_pages(plan, night)
+    share_equal_files(store)
     sync_tree(night.path)  # the logs and copies to which its page links
     if plan.keep_s:
         pruned = prune(night, plan.keep_s, time.time())
+        guards = prune_guards(store, plan.name, plan.keep_s, time.time())
         bar.say(
             f"old nights deleted: {pruned.nights}; old runs deleted: {pruned.runs}, "
-            f"kept: {pruned.kept}"
+            f"kept: {pruned.kept}; old guards deleted: {guards}"
         )
     bar.at(len(plan.steps), "done")

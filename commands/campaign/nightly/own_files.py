@@ -68,11 +68,11 @@ def own_files(night: NightFolder, *, is_tonight: bool = False) -> OwnFiles:
         with suppress(FileNotFoundError, msgspec.MsgspecError):
             return msgspec.json.decode(file.read_bytes(), type=prepared(OwnFiles))
     last_written = [night.journal, night.results, night.index, *night.path.glob("steps/*/*")]
-    end_s = inf if is_tonight else max(map(_written_s, last_written))
+    end_s = inf if is_tonight else max(map(written_s, last_written))
 
     def hashes(top: Path, names: list[str]) -> dict[str, str]:
         there = (name for name in names if (top / name).exists())
-        return {name: names_hash(top / name) for name in there if _written_s(top / name) <= end_s}
+        return {name: names_hash(top / name) for name in there if written_s(top / name) <= end_s}
 
     paths = [*night.path.iterdir(), *night.runs.glob("*/*")]
     names = [str(path.relative_to(night.path)) for path in paths if path not in (night.runs, file)]
@@ -109,7 +109,7 @@ def _is_run(store: Path, name: str) -> bool:
     return is_folder(folder) and folder.resolve().parent.parent == store.resolve()
 
 
-def _written_s(path: Path) -> float:
+def written_s(path: Path) -> float:
     """Return when a file in `path`, or that file itself, was last written."""
     if path.is_file():
         return path.stat().st_mtime

@@ -24,6 +24,7 @@ from reprise.commands.campaign.nightly.changes import note_changes
 from reprise.commands.campaign.nightly.origins import check_blame
 from reprise.commands.campaign.nightly.proving_fixes import prove_fixes, prove_hidden_fixes
 from reprise.commands.campaign.nightly.shrinking import SHRUNK_MAX, shrink_cause
+from reprise.commands.campaign.nightly.uncommitted import note_uncommitted
 from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.commands.campaign.run.real_worlds import Say
 from reprise.harness.records.night_bugs import order_of_study
@@ -61,6 +62,7 @@ def study_bugs(plan: NightPlan, night: NightFolder, bar: ProgressReporter, notic
         check_blame(plan, night)
         study.trace_causes()  # the reproducers may have met further ones
         prove_hidden_fixes(plan, night, bar, bisections)
+    note_uncommitted(plan, night)
     steps, memory = {step.name: step for step in plan.steps}, read_memory(night.store, plan.name)
     for cause in filter(memory.fails_night, memory.causes):
         if cause.is_lead and cause.state != "open":

@@ -9,9 +9,10 @@ import shutil
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from reprise.cluster.python_path import IN_CHECKOUT, ROOT
-from reprise.harness.git import GitFailed, git_bytes, git_text
+from reprise.harness.git import NOBODY, GitFailed, git_bytes, git_text
 from reprise.harness.own_release import installed_commit
 from reprise.harness.records.changes import ChangedFiles
 from reprise.harness.records.night_evidence import Commit
@@ -36,15 +37,40 @@ def why_no_commit(folders: Sequence[Path]) -> str:
     """Return why `commit_in` has none for any of `folders`."""
     if not shutil.which("git"):
         return "git is not installed"
-    reason = "the program and the plan are in no git repository"
+    if reason := distrust_of(folders):
+        return reason
+    if any(git_text(folder, "rev-parse", "--git-dir", allowed=128) for folder in folders):
+        return "the repository has no commit of the program"
+    return "the program and the plan are in no git repository"
+
+
+def distrust_of(folders: Sequence[Path]) -> str:
+    """Return what to do if git refuses the repository around one of `folders` for its owner."""
     for folder in folders:
         try:
             git_text(folder, "rev-parse", "--git-dir")
-            reason = "the repository has no commit of the program"
         except GitFailed as error:
             if advice := _TRUST.search(error.stderr):
                 return f"git distrusts a repository of another user; first run: {advice[0]}"
-    return reason
+    return ""
+
+
+def commit_of_files(repository: Path, parent: str) -> str:
+    """Return a new commit with the files as they are now. No branch leads to it.
+
+    Only files that git tracks count: the others may be secrets, or the output of a build.
+    """
+    index = repository / git_text(repository, "rev-parse", "--git-path", "index")
+    with TemporaryDirectory(prefix="reprise-") as folder:
+        # By the time of an index, git knows which of its entries may be out of date.
+        variables = {**NOBODY, "GIT_INDEX_FILE": shutil.copy2(index, f"{folder}/index")}
+
+        def git(*arguments: str) -> str:
+            return git_bytes(repository, *arguments, variables=variables).decode().strip()
+
+        git("add", "--update")
+        tree = git("write-tree")
+        return git("commit-tree", "--no-gpg-sign", "-p", parent, "-m", "The change", tree)
 
 
 def commit_of_system(system: str) -> Commit:

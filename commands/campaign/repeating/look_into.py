@@ -21,6 +21,7 @@ from reprise.commands.campaign.repeating.blamed_moment import BlamedMoment, blam
 from reprise.commands.campaign.repeating.debuggers import debugger_lines, stopped_processes
 from reprise.commands.campaign.repeating.exact_repeats import stored_scenario
 from reprise.commands.campaign.repeating.interface import Conclusion, RepeatJob, ReplayInspection
+from reprise.commands.campaign.systems.repeats import folder_for_repeats
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.commands.campaign.systems.simulation import run_simulator
 from reprise.harness.checkers.finding_order import summary as summary_of
@@ -53,7 +54,8 @@ def look_into(job: RepeatJob, look: ReplayInspection) -> Conclusion:
     look.check(job.run.read_results(), others=["clients"])
     stop = _chosen_stop(job, look, trace)
     look, until_s = stop.look, stop.look.until_s
-    folder = job.run.path / ("replayed" if until_s is None else f"until-{until_s:g}s")
+    base = folder_for_repeats(job.run, job.copy)
+    folder = base / ("replayed" if until_s is None else f"until-{until_s:g}s")
     calls = str(folder / f"calls-{look.calls_of}.txt") if look.calls_of else ""
     with job.progress("replaying", 0):
         ending = _replay(job, stop, folder, calls)

@@ -16,12 +16,12 @@ def swept_folder(prefix: str, content: str) -> Iterator[Path]:
     The caller makes an entry named `content`. A live folder has its lock before it has that.
     """
     for entry in Path(tempfile.gettempdir()).glob(f"{prefix}*/{content}"):
-        with suppress(OSError), _locked(entry.parent):
+        with suppress(OSError), locked_folder(entry.parent):
             if entry.parent.lstat().st_uid == os.getuid():
                 remove_tree(entry.parent)
     with (
         tempfile.TemporaryDirectory(prefix=prefix, ignore_cleanup_errors=True) as name,
-        _locked(Path(name)),
+        locked_folder(Path(name)),
     ):
         Path(name).chmod(0o711)  # nodes may run as another user
         yield Path(name)
@@ -38,7 +38,8 @@ def remove_tree(top: Path) -> None:
 
 
 @contextmanager
-def _locked(folder: Path) -> Iterator[None]:
+def locked_folder(folder: Path) -> Iterator[None]:
+    """Hold the lock of `folder`. Raises BlockingIOError if another process has it."""
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
