@@ -9,12 +9,13 @@ on:
   workflow_dispatch:
     inputs:
       allow_empty:
-        description: Begin with an empty list of bugs if the cache is gone
+        description: Begin with an empty list of bugs if the cache and the artifacts are gone
         type: boolean
         default: false
 
 permissions:
   contents: read
+  actions: read  # for the artifact of the last night
 
 concurrency: nightly  # each night needs the memory of the one before
 
@@ -45,19 +46,33 @@ jobs:
           key: reprise-memory-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: reprise-memory-
       # A restore that fails only warns. The night would forget its bugs, and its cache would hide the good one.
+      # GitHub also evicts caches, so the memory then comes from the last artifact; never from that of a pull request.
       - name: Require the memory
         id: memory
         env:
           RESTORED: ${{ steps.restore.outputs.cache-matched-key }}
           ALLOW_EMPTY: ${{ inputs.allow_empty }}
+          GH_TOKEN: ${{ github.token }}
         run: |
           if [ -n "$RESTORED" ]; then
             exit 0
           fi
           rm -rf store/memory  # it may be half unpacked
+          runs=$(gh run list --workflow "$GITHUB_WORKFLOW" --branch "$GITHUB_REF_NAME" --limit 50 --json databaseId,event \
+            --jq '.[] | select(.event == "schedule" or .event == "workflow_dispatch") | .databaseId')
+          for run in $runs; do
+            name=$(gh api "repos/$GITHUB_REPOSITORY/actions/runs/$run/artifacts" \
+              --jq '.artifacts | map(select((.expired | not) and (.name | startswith("night-")))) | max_by(.id).name // empty')
+            if [ -n "$name" ]; then
+              gh run download "$run" --name "$name" --dir "$RUNNER_TEMP/last-night"
+              tar -xf "$RUNNER_TEMP/last-night/store.tar.gz" store/memory
+              printf 'The cache was gone, so the list of bugs comes from the artifact %s.\n\n' "$name" >> "$GITHUB_STEP_SUMMARY"
+              exit 0
+            fi
+          done
           if [ "$GITHUB_RUN_NUMBER.$GITHUB_RUN_ATTEMPT" != 1.1 ] && [ "$ALLOW_EMPTY" != true ]; then
             problem="The list of bugs was not restored, so nothing was tested. Run this job again."
-            problem="$problem If the cache is gone, start the workflow by hand and let it begin with an empty list."
+            problem="$problem If cache and artifacts are gone, start the workflow by hand and let it begin with an empty list."
             echo "$problem" >> "$GITHUB_STEP_SUMMARY"
             echo "::error::$problem"
             exit 1

@@ -58,6 +58,20 @@ __attribute__((constructor)) static void litter(void) {
     symlink("/nowhere", "current");
 }
 """
+GH = """#!/bin/bash
+# The three calls of GitHub's command. Run 666 is that of a fork, which has changed the workflow.
+filter=${!#}
+case "$1 $2" in
+"run list")
+    { echo '{"databaseId": 666, "event": "pull_request"}'; seq "$GITHUB_RUN_NUMBER" -1 1 |
+        jq '{databaseId: ., event: "schedule"}'; } | jq -s . | jq -r "$filter" ;;
+"run download") python3 -m zipfile -e "$HOME/$5.zip" "$7" ;;
+*)
+    run=$(basename "$(dirname "$2")")
+    [ "$run" = 666 ] || [ -e "$HOME/night-$run-1.zip" ] && expired=false || expired=true
+    jq -n "{artifacts: [{id: 1, name: \\"night-$run-1\\", expired: $expired}]}" | jq -r "$filter" ;;
+esac
+"""
 
 
 def workflow_of(name):
@@ -109,6 +123,7 @@ class GitHub:
             "github.run_number": str(self.number),
             "github.run_attempt": "1",
             "github.base_ref": "main",
+            "github.token": "",
             "inputs.allow_empty": allow_empty,
             "secrets.REPRISE_WEBHOOK": "",
         }
@@ -170,6 +185,7 @@ class GitHub:
             case _:
                 given["GITHUB_STEP_SUMMARY"] = self.summary
                 given |= {"GITHUB_RUN_NUMBER": str(self.number), "GITHUB_RUN_ATTEMPT": "1"}
+                given["RUNNER_TEMP"] = self.top / f"temporary-{self.number}"
                 return self.shell(step["run"], self.work, **given).returncode == 0
         return True
 
@@ -197,8 +213,9 @@ def github():
             f"#!/bin/sh\nPYTHONPATH={ROOT}/src "
             f'exec {sys.executable} -P -m reprise.commands.cli "$@"\n'
         )
-        (top / "bin" / "reprise").write_text(start)
-        (top / "bin" / "reprise").chmod(0o755)
+        for program, text in {"reprise": start, "gh": GH}.items():
+            (top / "bin" / program).write_text(text)
+            (top / "bin" / program).chmod(0o755)
         github = GitHub(top)
         if github.shell("reprise --version").returncode and WITHOUT_ROOT:
             pytest.skip("only root can read this checkout or its Python")
@@ -213,7 +230,7 @@ def github():
 
 
 def test_a_bug_is_remembered_across_a_failed_restore_and_its_run_replays(github):
-    """It is new, open and fixed in three nights, with only the cache between them."""
+    """It is new, open and fixed in four nights, with only the cache or an artifact between them."""
     assert github.job() == ["The night"]
     store, states = github.download()
     assert states == ["new"]
@@ -229,9 +246,9 @@ def test_a_bug_is_remembered_across_a_failed_restore_and_its_run_replays(github)
         assert (done.returncode, replayed["program_source"]) == (0, "kept")
         assert (replayed["identical"], replayed["valid"]) == (True, False)
 
-    assert github.job(broken="restore") == ["Require the memory"]
-    assert "not restored" in github.summary.read_text()
-    assert len(github.caches) == 1
+    assert github.job(broken="restore") == ["The night"]
+    assert "from the artifact night-1-1" in github.summary.read_text()
+    assert github.download()[1] == ["open"]
 
     assert github.job() == ["The night"]
     assert github.download()[1] == ["open"]
@@ -242,11 +259,13 @@ def test_a_bug_is_remembered_across_a_failed_restore_and_its_run_replays(github)
 
 
 def test_a_lost_cache_is_given_up_only_on_request(github):
-    """The job whose save has failed says so too."""
+    """Its artifact has expired. The job whose save has failed says so too."""
     github.shell(f"sed -i /TWICE/d bugs.h && {COMMIT}", "origin").check_returncode()
 
     assert github.job(broken="save") == ["Check that the memory was saved"]
+    (github.top / "night-1-1.zip").unlink()
     assert github.job() == ["Require the memory"]
+    assert "not restored" in github.summary.read_text()
     assert github.job(allow_empty="true") == []
     assert "empty list" in github.summary.read_text()
 
