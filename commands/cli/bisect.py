@@ -77,9 +77,9 @@ _OF_REFERENCE_CLUSTER: Final = {
 def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values: Any) -> int:
     """Find the commit that brought the failure of the run in the folder RUN.
 
-    It builds and runs each commit in an overlay, and leaves your files as they are. Shrink the run
-    first: a small scenario is faster, and fails with more seeds. For the reference cluster, the
-    commits are those of Reprise's own checkout.
+    It builds and runs each commit in an overlay. If a build reaches a server, your checkout is
+    built at the end. Shrink the run first: a small scenario is faster, and fails with more seeds.
+    For the reference cluster, the commits are those of Reprise's own checkout.
 
     \b
     The exit code says whether a commit was found:

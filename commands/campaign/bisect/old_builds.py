@@ -23,8 +23,8 @@ _MARK: Final = "reprise-has-built-old-commits"
 
 def note_old_build(repository: Path) -> None:
     """Leave the mark for `outdate_old_builds`."""
-    with suppress(PermissionError):  # then nobody builds there
-        write_atomically(_mark_of(repository), b"")
+    if os.access((mark := _mark_of(repository)).parent, os.W_OK):  # it may be another user's
+        write_atomically(mark, b"")
 
 
 def outdate_old_builds(folder: Path) -> None:
