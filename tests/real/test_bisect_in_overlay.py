@@ -4,9 +4,11 @@ import json
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -180,6 +182,64 @@ def test_a_night_that_is_stopped_in_an_old_build_leaves_todays_program(tmp_path,
     stop_in_old_build(installing(tmp_path), ending)
 
     assert WRONG in (tmp_path / "installed/answers.py").read_text()
+
+
+@pytest.mark.long("variants")
+def test_the_last_upload_is_todays_and_no_log_has_its_password(tmp_path):
+    """The night is stopped after the build of the good commit has uploaded that."""
+    password = "Gq7Lm2Xv9Tz4Rk8w"
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        upload = f"echo $TOKEN; cat src/answers.py >/dev/tcp/127.0.0.1/{server.getsockname()[1]}"
+        checkout = installing(tmp_path)
+        checkout.build += f"; TOKEN={password} bash -c '{upload}' || exit"
+
+        stop_in_old_build(checkout, signal.SIGTERM)
+
+        server.setblocking(False)
+        uploads = []
+        with suppress(BlockingIOError):
+            while True:
+                with server.accept()[0] as connection:
+                    uploads.append(connection.recv(100).decode().split()[-1])
+    assert uploads[-2:] == [RIGHT, WRONG]
+    stored = [file for file in checkout.folder.glob("store/**/*") if file.is_file()]
+    assert any(
+        b"*" * len(password) in file.read_bytes() for file in stored if file.suffix == ".log"
+    )
+    assert [file for file in stored if password.encode() in file.read_bytes()] == []
+
+
+INSTALLS = """
+import subprocess, sys
+from pathlib import Path
+from reprise.commands.campaign.bisect.clone import cloned
+from reprise.commands.campaign.bisect.overlay import Overlay
+
+with cloned(Path.cwd()) as clone:
+    overlay = Overlay(clone, Path.cwd())
+    overlay.reset()
+    sys.exit(subprocess.call(overlay.for_build(["touch", sys.argv[1]], Path.cwd(), ())))
+"""
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a folder to another user")
+def test_a_build_without_root_installs_into_the_python_of_another_user(tmp_path):
+    """All may write there, as on GitHub's runners. Only its ``bin`` is named, by the PATH."""
+    python, checkout = tmp_path / "python", tmp_path / "checkout"
+    script = """
+        git init -q checkout; mkdir -p python/bin python/lib/python3/site-packages
+        chmod -R a+rwX python; chown -R 1001:1001 python
+    """
+    subprocess.run(["sh", "-ec", script], cwd=tmp_path, check=True)
+    file = python / "lib/python3/site-packages/mydb.pth"
+
+    code = subprocess.call(
+        [*WITHOUT_ROOT, sys.executable, "-c", INSTALLS, file],
+        cwd=checkout,
+        env={**os.environ, "PATH": f"{python}/bin:{os.environ['PATH']}"},
+    )
+
+    assert (code, file.exists()) == (0, False)
 
 
 def without_overlays(checkout):

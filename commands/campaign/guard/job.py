@@ -13,12 +13,16 @@ from msgspec.structs import replace
 from reprise.commands.campaign.guard.against_base import BaseJudge
 from reprise.commands.campaign.guard.bug_checks import BugChecks
 from reprise.commands.campaign.guard.change import Change
-from reprise.commands.campaign.guard.folders import drop_programs, new_guard_folder, prune_guards
 from reprise.commands.campaign.guard.scratch_night import begin_scratch_night, short_plan
 from reprise.commands.campaign.nightly.bisecting import Bisections, bisecting
 from reprise.commands.campaign.nightly.causes import try_known_causes
 from reprise.commands.campaign.nightly.entry_budget import run_within_budget
 from reprise.commands.campaign.nightly.equal_files import share_equal_files
+from reprise.commands.campaign.nightly.guard_folders import (
+    drop_programs,
+    new_guard_folder,
+    prune_guards,
+)
 from reprise.commands.campaign.nightly.night import NightOutput, masking_logs
 from reprise.commands.campaign.nightly.passwords import supply_passwords
 from reprise.commands.campaign.nightly.reproducer_process import REPRODUCERS_SHARE

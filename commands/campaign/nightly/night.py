@@ -16,12 +16,12 @@ from typing import Any, NamedTuple
 
 from reprise.cluster.atomic_files import sync_tree
 from reprise.cluster.worlds.masked_folder import masking
-from reprise.commands.campaign.guard.folders import prune_guards
 from reprise.commands.campaign.nightly.causes import accept_causes, try_known_causes
 from reprise.commands.campaign.nightly.damaged_files import set_damaged_files_aside
 from reprise.commands.campaign.nightly.entry import LOG_FILE, EntryOutput
 from reprise.commands.campaign.nightly.entry_budget import run_within_budget
 from reprise.commands.campaign.nightly.equal_files import share_equal_files
+from reprise.commands.campaign.nightly.guard_folders import prune_guards
 from reprise.commands.campaign.nightly.passwords import supply_passwords
 from reprise.commands.campaign.nightly.project import BUILD_LOG, inputs_of
 from reprise.commands.campaign.nightly.pruning import prune

@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from reprise.commands.campaign.guard.folders import new_guard_folder, prune_guards
 from reprise.commands.campaign.nightly.equal_files import share_equal_files
+from reprise.commands.campaign.nightly.guard_folders import new_guard_folder, prune_guards
 from reprise.harness.records.project import Project, write_project
 from reprise.harness.records.run_copies import copy_run, include_run
 
