@@ -15,6 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from reprise.cluster.atomic_files import sync
 from reprise.harness.errors import HarnessError
 from reprise.harness.records.project import COPIES, read_project
 from reprise.harness.records.run_copies import is_editable
@@ -34,7 +35,7 @@ class _Kind(NamedTuple):
 
 def share_equal_files(store: Path) -> None:
     """Do that for all runs in `store`. A file that cannot be linked stays as it is."""
-    alike: dict[_Kind, list[tuple[int, Path]]] = defaultdict(list)
+    alike: dict[_Kind, list[tuple[int, int, Path]]] = defaultdict(list)
     for file, recorded_hash in _kept_files(store):
         with suppress(OSError):  # it was not kept
             found = file.lstat()
@@ -42,11 +43,11 @@ def share_equal_files(store: Path) -> None:
                 is_in_memory = file.is_relative_to(store / "memory")
                 rights, owner = found.st_mode & ~_WRITE, (found.st_uid, found.st_gid)
                 kind = _Kind(recorded_hash, is_in_memory, found.st_size, rights, owner)
-                alike[kind].append((found.st_mtime_ns, file))
+                alike[kind].append((found.st_mtime_ns, -found.st_nlink, file))
     for files in alike.values():
         # The oldest stays: ``keep`` takes a file that is newer than its night for the user's.
         originals: list[Path] = []
-        for _, file in sorted(files):
+        for *_, file in sorted(files):
             with suppress(OSError):
                 if originals and is_editable(file):
                     break
@@ -61,6 +62,7 @@ def _share(file: Path, originals: list[Path]) -> None:
     if (original := next(equal, None)) is None:
         originals.append(file)
         return
+    sync(original)  # it replaces a file that may be on the disk already
     original.chmod(original.stat().st_mode & ~_WRITE)
     link = file.with_name(f".{file.name}.link")
     link.unlink(missing_ok=True)  # a night that was killed may have left it
