@@ -47,12 +47,12 @@ def command(
     """
     import msgspec
 
+    from reprise.commands.campaign.bisect.checkout_lock import using_checkout
     from reprise.commands.campaign.guard.change import change_since
     from reprise.commands.campaign.guard.job import GuardOrder, guard
     from reprise.commands.campaign.nightly.loading import build_and_load
     from reprise.commands.campaign.nightly.night import NightOutput
     from reprise.commands.campaign.nightly.plan import name_and_build
-    from reprise.commands.campaign.project.checkout_lock import using_checkout
     from reprise.commands.campaign.run.real_worlds import ignore
     from reprise.commands.cli.fitting import from_here
     from reprise.commands.cli.nightly import naming_the_line

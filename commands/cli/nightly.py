@@ -46,13 +46,13 @@ def command(
     Write an index page, JUnit XML and a text summary to STORE/nights. They list every bug as
     new, open, accepted, fixed or back. The exit code is that of the worst entry.
     """
+    from reprise.commands.campaign.bisect.checkout_lock import using_checkout
     from reprise.commands.campaign.nightly.announcing import announcing
     from reprise.commands.campaign.nightly.loading import build_and_load
     from reprise.commands.campaign.nightly.lock import only_night
     from reprise.commands.campaign.nightly.night import NightOutput, begin_night, run_night
     from reprise.commands.campaign.nightly.plan import name_and_build
     from reprise.commands.campaign.nightly.plan_place import note_plan_place
-    from reprise.commands.campaign.project.checkout_lock import using_checkout
     from reprise.commands.campaign.run.real_worlds import ignore
     from reprise.commands.cli.nightly_entry import ENTRY_OUTPUT
 

@@ -136,6 +136,18 @@ def test_a_stricter_rule_finds_the_older_commit_with_the_bug(tmp_path, file):
     assert (code, [*result["candidates"].values()]) == (0, ["bug"]), result
 
 
+@pytest.mark.long("variants")
+def test_without_an_overlay_the_last_build_is_that_of_the_checkout(failure, tmp_path):
+    """Also if the bisection fails, since the bad commit does not build."""
+    folder, run = failure
+    options = ("--good", "HEAD~5", "--no-overlay", "--build", f"pwd -P >> {tmp_path}/log; false")
+
+    code, _ = reprise(folder, "bisect", run, *options)
+
+    old, last = (tmp_path / "log").read_text().splitlines()
+    assert (code, old == last, last) == (2, False, str(folder.resolve()))
+
+
 def test_the_budget_ends_a_build_that_hangs(failure):
     """No commit is blamed then."""
     folder, run = failure

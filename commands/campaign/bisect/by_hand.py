@@ -10,9 +10,9 @@ from threading import Event
 
 from msgspec.structs import replace
 
+from reprise.commands.campaign.bisect.checkout_lock import using_checkout
 from reprise.commands.campaign.bisect.job import BisectionOrder, bisect_run, find_program
-from reprise.commands.campaign.project.building import build, secrets_of_build
-from reprise.commands.campaign.project.checkout_lock import using_checkout
+from reprise.commands.campaign.bisect.todays_build import build, secrets_of_build
 from reprise.commands.campaign.run.real_worlds import Say
 from reprise.harness.records.bisection import Bisection
 

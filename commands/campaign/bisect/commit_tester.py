@@ -34,8 +34,8 @@ from reprise.commands.campaign.bisect.history import History
 from reprise.commands.campaign.bisect.overlay import Overlay
 from reprise.commands.campaign.bisect.overlay_builds import BuildEnd, OverlayBuilds
 from reprise.commands.campaign.bisect.rules import mark_of
+from reprise.commands.campaign.bisect.todays_build import secrets_of_build
 from reprise.commands.campaign.bisect.todays_files import TodaysFiles
-from reprise.commands.campaign.project.building import secrets_of_build
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.run.guarded_shell import guarded_shell
 from reprise.harness.errors import UserMistake

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from reprise.commands.campaign.bisect.todays_build import Build
 from reprise.commands.campaign.guard.against_base import BaseJudge
 from reprise.commands.campaign.guard.bug_checks import BugChecks
 from reprise.commands.campaign.guard.change import Change
@@ -28,7 +29,6 @@ from reprise.commands.campaign.nightly.passwords import supply_passwords
 from reprise.commands.campaign.nightly.reproducer_process import REPRODUCERS_SHARE
 from reprise.commands.campaign.nightly.skipping import skipped
 from reprise.commands.campaign.nightly.uncommitted import note_uncommitted
-from reprise.commands.campaign.project.building import Build
 from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.guard import (

@@ -23,6 +23,7 @@ from reprise.commands.campaign.bisect.job import (
     try_known_cures,
 )
 from reprise.commands.campaign.bisect.known_cures import is_gone, is_reverted
+from reprise.commands.campaign.bisect.todays_build import build, secrets_of_build
 from reprise.commands.campaign.nightly.bisection_start import (
     begin_or_resume,
     budget_s,
@@ -38,7 +39,6 @@ from reprise.commands.campaign.nightly.origins import (
 )
 from reprise.commands.campaign.nightly.passwords import supply_passwords
 from reprise.commands.campaign.nightly.project import BUILD_LOG
-from reprise.commands.campaign.project.building import build, secrets_of_build
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.commands.campaign.run.real_worlds import Say, ignore, reach_from_environment

@@ -17,10 +17,10 @@ from reprise.cluster.systems.compose.engine import images_made_since
 from reprise.cluster.systems.secrets_around import kept_variables
 from reprise.cluster.systems.system import System
 from reprise.commands.campaign.bisect.old_builds import outdate_old_builds
+from reprise.commands.campaign.bisect.todays_build import Build, build, secrets_of_build
 from reprise.commands.campaign.nightly.exploration import request_of
 from reprise.commands.campaign.nightly.plan import PlanContext, load_plan, name_and_build
 from reprise.commands.campaign.nightly.project import with_commit
-from reprise.commands.campaign.project.building import Build, build, secrets_of_build
 from reprise.commands.campaign.project.systems import load_system
 from reprise.commands.campaign.run.real_worlds import Say
 from reprise.commands.campaign.subjects.known_names import known

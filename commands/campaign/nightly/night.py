@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from reprise.cluster.atomic_files import sync_tree
 from reprise.cluster.worlds.masked_folder import masking
+from reprise.commands.campaign.bisect.todays_build import Build, secrets_of_build
 from reprise.commands.campaign.nightly.causes import accept_causes, try_known_causes
 from reprise.commands.campaign.nightly.damaged_files import set_damaged_files_aside
 from reprise.commands.campaign.nightly.entry import LOG_FILE, EntryOutput
@@ -28,7 +29,6 @@ from reprise.commands.campaign.nightly.pruning import prune
 from reprise.commands.campaign.nightly.skipping import skipped
 from reprise.commands.campaign.nightly.studying import study_bugs
 from reprise.commands.campaign.nightly.uncommitted import note_uncommitted
-from reprise.commands.campaign.project.building import Build, secrets_of_build
 from reprise.commands.campaign.run.full_disk import despite_full_disk
 from reprise.commands.campaign.run.progress import ProgressReporter, ShowProgress
 from reprise.commands.campaign.run.real_worlds import Say

@@ -2,8 +2,8 @@
 
 import pytest
 
+from reprise.commands.campaign.bisect.checkout_lock import using_checkout
 from reprise.commands.campaign.guard.change import change_since
-from reprise.commands.campaign.project.checkout_lock import using_checkout
 from reprise.harness.errors import UserMistake
 from reprise.harness.git import git_text
 
