@@ -46,6 +46,7 @@ def command(
     Write an index page, JUnit XML and a text summary to STORE/nights. They list every bug as
     new, open, accepted, fixed or back. The exit code is that of the worst entry.
     """
+    from reprise.commands.campaign.bisect.checkout_lock import using_checkout
     from reprise.commands.campaign.nightly.announcing import announcing
     from reprise.commands.campaign.nightly.loading import build_and_load
     from reprise.commands.campaign.nightly.lock import only_night
@@ -60,8 +61,11 @@ def command(
         check_store(store)
         text = read_text(plan)
         with naming_the_line(plan, text):
-            name, _ = name_and_build(text)
-        with only_night(store, name) as was_killed:
+            name, build = name_and_build(text)
+        with (
+            only_night(store, name) as was_killed,
+            using_checkout(plan.parent, print_notice, builds=bool(build)),
+        ):
             if was_killed:
                 say(_KILLED)
                 announcer.post_news(_KILLED)
