@@ -10,6 +10,7 @@ Runs on crash states compare no lists, because the crash may have cut off a chan
 
 from __future__ import annotations
 
+import reprlib
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from msgspec.structs import replace
@@ -18,25 +19,20 @@ from reprise.cluster.trace import MembersListed
 from reprise.cluster.worlds.run_settings import settings_of
 from reprise.cluster.worlds.run_signals import signals_of
 from reprise.cluster.worlds.world import World
-from reprise.harness.checkers.run.member_agreement import METHOD, is_right, mistake_in
+from reprise.harness.checkers.run.member_agreement import METHOD, mistake_in
 from reprise.harness.runner.node_states import AGAIN_NS, Connections, connected
 
 if TYPE_CHECKING:
     from reprise.cluster.worlds.system.world import SystemWorld
 
 _FIRST_NS: Final = 2_000_000_000
-"""So long the nodes of a new cluster may take to know each other. Each run of a client whose
-`members` serves something else sits this out.
-"""
+"""So long the nodes of a new cluster are asked before the load. They may know each other later."""
 
 
 async def note_first_members(world: World) -> None:
     """Record what the nodes list before any load or fault. That shows what the method is for."""
-    if not (limit_ns := settings_of(world).members_agree_ns):
-        return
-    record = cast("SystemWorld", world).member_record
-    found = await _ask_until_right(world, min(limit_ns, _FIRST_NS), has_grace=False)
-    record.is_known = found is not None and is_right(found)
+    if limit_ns := settings_of(world).members_agree_ns:
+        await _ask_until_right(world, min(limit_ns, _FIRST_NS), is_first=True)
 
 
 async def compare_members(world: World) -> MembersListed | None:
@@ -45,24 +41,25 @@ async def compare_members(world: World) -> MembersListed | None:
     """
     if not (limit_ns := settings_of(world).members_agree_ns):
         return None
-    found = await _ask_until_right(world, limit_ns, has_grace=True)
+    found = await _ask_until_right(world, limit_ns, is_first=False)
     if found and (found.silent or mistake_in(found)):
         # One such wait is enough, and a later change could mend the lists.
         cast("SystemWorld", world).member_record.is_known = False
     return found
 
 
-async def _ask_until_right(world: World, limit_ns: int, *, has_grace: bool) -> MembersListed | None:
+async def _ask_until_right(world: World, limit_ns: int, *, is_first: bool) -> MembersListed | None:
     system_world, signals = cast("SystemWorld", world), signals_of(world)
     record, began_ns = system_world.member_record, world.now_ns()
     if (due := record.due()) is None:
         return None
     system_world.awaited_since_ns = began_ns
+    found = due
     with connected(world, [*due.members]) as connections:
         while len(connections) == len(due.members) and not signals.has_failed:
             late_ns = world.now_ns() - began_ns - limit_ns
-            is_last = late_ns >= 0 and not (has_grace and late_ns < system_world.grace_ns(limit_ns))
-            found = await _with_answers(due, connections, limit_ns)
+            is_last = late_ns >= 0 and (is_first or late_ns >= system_world.grace_ns(limit_ns))
+            found = await _with_answers(found, connections, limit_ns)
             if record.due() != due:
                 break
             if is_last or not (found.silent or mistake_in(found)):
@@ -74,18 +71,21 @@ async def _ask_until_right(world: World, limit_ns: int, *, has_grace: bool) -> M
 
 
 async def _with_answers(
-    due: MembersListed, connections: Connections, limit_ns: int
+    before: MembersListed, connections: Connections, limit_ns: int
 ) -> MembersListed:
-    lists, silent = {}, {}
-    for node, connection in connections.items():
-        reply = await connection.invoke(METHOD, (), limit_ns)
+    """Right lists stand, so the nodes need not all answer in one round."""
+    lists = {} if mistake_in(before) else {**before.lists}
+    silent = {}
+    for node in [node for node in connections if node not in lists]:
+        reply = await connections[node].invoke(METHOD, (), limit_ns)
         if reply.status != "ok":
             silent[node] = reply.message
         elif _is_list_of_entries(reply.value):
             lists[node] = sorted(map(str, reply.value))
-        elif reply.value is not None:
-            silent[node] = f"{METHOD} must return a list of texts or numbers"
-    return replace(due, lists=lists, silent=silent)
+        else:
+            answer = reprlib.repr(reply.value)
+            silent[node] = f"{METHOD} must return a list of texts or numbers, not {answer}"
+    return replace(before, lists=lists, silent=silent)
 
 
 def _is_list_of_entries(value: Any) -> bool:

@@ -41,6 +41,8 @@ AFTERWARDS_NS: Final = 3 * SECOND_NS // 2
 """How long nodes that differ for good are watched, before and again after a further write."""
 
 _UNUSED_LIST: Final = 99_900
+_TRIES: Final = 6
+"""How often a look that is not repeated asks a node. A correct one may refuse some requests."""
 
 Connections = Mapping[str, "SystemConnection"]
 
@@ -117,7 +119,7 @@ async def with_wrong_data(
     """Return the last `comparison` of a wait that `test` ends early; None while it must go on."""
     if test is None or not await test.differ_for_good():
         return None
-    found = comparison(await _states(connections, AFTERWARDS_NS))
+    found = comparison(await _look(connections))
     if found["silent"] or not found["differing"]:
         return None
     afterwards = {"moving": [], "following": [*found["held"]], "silent": []}
@@ -138,7 +140,7 @@ async def note_first_states(world: World, stores: Iterable[Sequence[str]]) -> No
     """Before the load, ask one node of each store, to tell later whether the writes have shown."""
     for nodes in stores:
         with connected(world, nodes[:1]) as connections:
-            found = comparison(await _states(connections, AFTERWARDS_NS))
+            found = comparison(await _look(connections))
         if found["held"]:
             signals_of(world).first_states |= dict.fromkeys(nodes, found[DIGEST])
 
@@ -192,7 +194,7 @@ def _with_complaints(
 async def _afterwards(world: World, connections: Connections, *, may_write: bool) -> dict[str, Any]:
     began_ns = world.now_ns()
     seen: dict[str, Any] = {"moving": [], "following": []}
-    now = await _states(connections, AFTERWARDS_NS)
+    now = await _look(connections)
     silent = comparison(now)["silent"]
     for field, nodes in seen.items():
         if field == "following" and not (
@@ -200,7 +202,7 @@ async def _afterwards(world: World, connections: Connections, *, may_write: bool
         ):
             break
         await world.sleep(AFTERWARDS_NS)
-        before, now = now, await _states(connections, AFTERWARDS_NS)
+        before, now = now, await _look(connections)
         found = comparison(now)
         silent |= found["silent"]
         if not (found["differing"] or found["silent"]):
@@ -218,10 +220,21 @@ async def _states(connections: Connections, limit_ns: int) -> dict[str, Reply]:
     }
 
 
+async def _look(connections: Connections) -> dict[str, Reply]:
+    """Return the `_states` at one moment. A node that refuses is asked again at once."""
+    replies = await _states(connections, AFTERWARDS_NS)
+    for _ in range(_TRIES - 1):
+        refusing = {
+            node: connections[node] for node in replies if replies[node].status == "refused"
+        }
+        replies |= await _states(refusing, AFTERWARDS_NS)
+    return replies
+
+
 async def compare_once(world: World) -> dict[str, Any]:
     """Return a `comparison` of nodes that have differed before, and so get no further wait."""
     with connected(world, client_nodes(world)) as connections:
-        return comparison(await _states(connections, AFTERWARDS_NS))
+        return comparison(await _look(connections))
 
 
 async def compare_nodes(world: World, limit_ns: int, methods: Collection[str]) -> dict[str, Any]:

@@ -4,12 +4,13 @@ The lists are taken during the run (`harness.runner.member_lists`), and this che
 the trace. Nodes may agree on a wrong list, so it is also held against the changes that Reprise has
 made. An entry stands for a node if it has the name or the address of that as a word.
 
-The first lists are taken before any load or fault. Only if they are right are the later ones
-judged: a client may have a method of this name for something else, such as the elements of a set.
+The first lists are taken before any load or fault, and may still be incomplete. All later ones are
+judged. A client may have a method of this name for something else, such as the elements of a set:
+lists that are never right and never name a node make the run unknown.
 
 The finding ``members-agree`` means that the nodes give different lists. ``members-are-right`` means
 that they agree, but their list has a removed member, lacks a member, or has the wrong length. A
-node that returns None is not compared, and a node that stops giving a list makes the run unknown.
+node that gives no list makes the run unknown.
 """
 
 import re
@@ -85,6 +86,13 @@ def _entries_of(identity: Identity, entries: Sequence[str]) -> list[str]:
     return [entry for entry in entries if {*identity} & {*_WORD.findall(entry)}]
 
 
+def _is_about_members(listed: MembersListed) -> bool:
+    """Return whether the lists are right, or at least name a node."""
+    entries = [entry for entries in listed.lists.values() for entry in entries]
+    names_a_node = any(_entries_of(member, entries) for member in listed.members.values())
+    return names_a_node or (bool(listed.lists) and not mistake_in(listed))
+
+
 class MemberAgreement:
     """Reports the first lists that were still wrong at the end of a wait."""
 
@@ -100,12 +108,6 @@ class MemberAgreement:
                 MEMBERS_AGREED,
                 "{member_comparisons:comparison}",
                 caveat="{member_comparisons_after_changes} after a member had left",
-                needs=(
-                    (
-                        "answers_without_members",
-                        "a members() that lists each member before the load",
-                    ),
-                ),
                 counter="member_comparisons",
             ),
         ),
@@ -114,14 +116,14 @@ class MemberAgreement:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its tick."""
         made = [event for event in rare_events(run.trace) if isinstance(event, MembersListed)]
-        has_lists = bool(made) and is_right(made[0])
-        judged = made[1:] if has_lists else []
+        judged = made[1:]
         right = [listed for listed in judged if len(listed.lists) > 1 and is_right(listed)]
         facts = {
             "member_comparisons": len(right),
             "member_comparisons_after_changes": sum(bool(listed.former) for listed in right),
-            "answers_without_members": int(bool(made) and not has_lists),
         }
+        if made and not any(map(_is_about_members, made)):
+            return self._without_lists(made[-1], facts, run)
         for listed in judged:
             if mistake := mistake_in(listed):
                 what = f"after a wait of {listed.waited_ns / _SECOND_NS:.0f} s, {mistake.what}"
@@ -132,4 +134,19 @@ class MemberAgreement:
         for listed in judged:
             for node, error in listed.silent.items():
                 return obstructed(self.name, facts, f"{node} does not list its members: {error}")
+        if made and not (judged or is_right(made[0])):
+            return self._without_lists(made[0], facts, run)
         return Verdict(valid=True, facts=facts)
+
+    def _without_lists(self, last: MembersListed, facts: dict[str, int], run: Run) -> Verdict:
+        """Return the verdict if no lists were right, and none could be held against the nodes."""
+        if run.is_cut_off:
+            return Verdict(valid=True, facts=facts)
+        mistake = mistake_in(last)
+        errors = (f"{node}: {error}" for node, error in last.silent.items())
+        what = (
+            f"the client's method {METHOD} never listed the members of the cluster "
+            f"({mistake.what if mistake else next(errors)}); "
+            "if it is for something else, give it another name"
+        )
+        return obstructed(self.name, facts, what)

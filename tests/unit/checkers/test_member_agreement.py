@@ -27,7 +27,7 @@ def listed(entries, silent=None, **of_nodes):
 
 def check(*comparisons, first=None):
     trace = [first or listed(RIGHT), *comparisons]
-    return MemberAgreement().check(SimpleNamespace(trace=trace))
+    return MemberAgreement().check(SimpleNamespace(trace=trace, is_cut_off=False))
 
 
 @pytest.mark.parametrize(
@@ -83,13 +83,27 @@ def test_a_node_that_gives_no_list_keeps_the_run_from_passing():
     assert (verdict.valid, verdict.facts["member_comparisons"]) == ("unknown", 0)
 
 
-@pytest.mark.parametrize(
-    "first",
-    [listed([]), listed(["n1", "n2"], n1=["n2", "n3new1"]), listed([], silent={"n1": "TypeError"})],
-)
-def test_a_method_that_does_not_list_the_members_of_the_healthy_cluster_is_not_judged(first):
-    """It may return the elements of a set, or the peers of a node, however many these become."""
-    verdict = check(listed(["1", "2", "3"]), listed(["4"], n2=["4", "5"]), first=first)
+ALONE = listed([], n1=["n1"], n2=["n2"], n3=["n3new1"])
 
-    assert verdict.valid is True
-    assert (verdict.facts["member_comparisons"], verdict.facts["answers_without_members"]) == (0, 1)
+
+def test_lists_that_are_wrong_from_the_start_are_a_finding():
+    """Each node lists only itself."""
+    [found] = check(ALONE, first=ALONE).evidence
+
+    assert found["invariant"] == "members-agree"
+
+
+@pytest.mark.parametrize("first", [ALONE, listed([]), listed([], dict.fromkeys(MEMBERS, "busy"))])
+def test_a_first_look_that_fails_needs_a_later_one_that_is_right(first):
+    """The nodes of a new cluster may need time to know each other."""
+    assert check(first=first).valid == "unknown"
+    assert check(listed(RIGHT), first=first).facts["member_comparisons"] == 1
+    assert check(listed(RIGHT), first=first).valid is True
+
+
+def test_a_method_that_never_lists_a_node_is_no_finding_and_no_pass():
+    """It may return the elements of a set."""
+    verdict = check(listed(["4"], n2=["4", "5"]), first=listed([]))
+
+    assert verdict.valid == "unknown"
+    assert "give it another name" in verdict.evidence[0]["what"]
