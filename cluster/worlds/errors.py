@@ -17,6 +17,10 @@ class WorldFailed(Exception):
     """
 
 
+class DaemonKilled(WorldFailed):
+    """The daemon of a disk was killed from outside, as for lack of memory."""
+
+
 class SystemMistake(WorldFailed):
     """The description of a system is wrong, which showed only when its nodes were started."""
 

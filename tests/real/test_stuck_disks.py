@@ -163,6 +163,22 @@ def test_a_stopped_daemon_ends_its_run_at_a_limit(tmp_path, monkeypatch):
     assert disks_in(tmp_path) == []
 
 
+def test_a_killed_daemon_ends_its_run_with_one_line(tmp_path):
+    """The run leaves no mount, and does not blame the program for the errors of its disk."""
+    words = [*REPRISE, "run", "register", STORE, "--nemesis=none", "--quiet", "--time-limit=300"]
+    command = ["sh", "-c", 'exec "$@" 2>&1', "sh", *words, f"--store={tmp_path}/store"]
+    with started(tmp_path, command) as run:
+        stop_daemons(tmp_path)
+        for disk in disks_in(tmp_path):
+            os.kill(disk.daemon, signal.SIGKILL)
+        first, *rest = run.communicate(timeout=60)[0].splitlines()
+
+        assert disks_in(tmp_path) == []
+    assert run.returncode == 255
+    assert "the daemon of the disk was killed by SIGKILL; if the machine ran out" in first
+    assert [line.partition(":")[0].strip() for line in rest] == ["logs of all nodes"]
+
+
 HARNESS = """
 import os, signal, sys
 from pathlib import Path

@@ -11,7 +11,13 @@ from contextlib import contextmanager
 from reprise.cluster.command_name import IN_CONTROL_CONTAINER
 from reprise.cluster.systems.missing_library import installing_here
 from reprise.cluster.systems.refused_commands import CommandRefused
-from reprise.cluster.worlds.errors import HostUnfit, WorldFailed, WorldMissing, WorldUnavailable
+from reprise.cluster.worlds.errors import (
+    DaemonKilled,
+    HostUnfit,
+    WorldFailed,
+    WorldMissing,
+    WorldUnavailable,
+)
 from reprise.cluster.worlds.platforms import CONTROL_INSTEAD
 from reprise.harness.errors import RunFailed, UserMistake
 
@@ -24,6 +30,10 @@ class UnsupportedByWorld(UserMistake):
 
 class WorldRefused(UserMistake):
     """This machine cannot run one world; `refusals` looks for another."""
+
+
+class DiskLost(RunFailed):
+    """The machine has killed the daemon of a disk. Another try of the run may work."""
 
 
 def remedies_for(missing: WorldMissing) -> str:
@@ -48,5 +58,7 @@ def world_errors(prefix: str = "") -> Iterator[None]:
         raise mistake(f"{prefix}{missing}{remedy}") from None
     except CommandRefused as refusal:
         raise UserMistake(str(refusal)) from None
+    except DaemonKilled as failure:
+        raise DiskLost(str(failure)) from failure
     except WorldFailed as failure:
         raise RunFailed(str(failure)) from failure

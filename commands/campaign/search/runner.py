@@ -35,6 +35,7 @@ from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.stages import StageTimes, listening
 from reprise.commands.campaign.run.storing import store_finished
 from reprise.commands.campaign.run.unfinished import store_unfinished
+from reprise.commands.campaign.run.world_errors import DiskLost
 from reprise.commands.campaign.search.attempt import Attempt, finish
 from reprise.commands.campaign.search.attempt_result import (
     AttemptResult,
@@ -86,7 +87,10 @@ class AttemptRunner(msgspec.Struct, frozen=True):
     """The process of the search, see `RecordedRun`."""
 
     def run(self, order: AttemptOrder) -> AttemptResult | None:
-        """Return the result; None if it is too late to begin. Raises NotDeterministic, DiskFull."""
+        """Return the result; None if it is too late to begin.
+
+        Raises NotDeterministic, DiskFull and DiskLost.
+        """
         attempt, began_s, times = order.attempt, time.time(), StageTimes()
         if began_s >= order.cut_s and not attempt.is_first:
             return None
@@ -96,7 +100,7 @@ class AttemptRunner(msgspec.Struct, frozen=True):
                 return replace(run(order), took_s=time.time() - began_s)
         except OutOfTime:
             return without_results(attempt, UNCHECKED, times.describe(time.time()))
-        except NotDeterministic:
+        except (NotDeterministic, DiskLost):
             raise
         except Exception as error:
             if self.store and (is_from_full_disk(error) or not has_free_space(self.store.root)):

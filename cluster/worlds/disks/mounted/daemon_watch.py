@@ -1,5 +1,5 @@
-"""A watchdog in the harness for the daemon of a FUSE disk: notices that the daemon is stopped or
-deadlocked, and ends the disk and its run.
+"""A watchdog in the harness for the daemon of a FUSE disk: notices that the daemon is stopped,
+deadlocked or killed, and ends the disk and its run.
 
 Whatever touches such a disk waits in the kernel, the harness too. So a thread that never touches it
 asks the daemon for its status again and again.
@@ -7,6 +7,7 @@ asks the daemon for its status again and again.
 
 from __future__ import annotations
 
+import signal
 import socket
 import subprocess
 import threading
@@ -21,7 +22,7 @@ from reprise.cluster.long_waits import LONG_S, say_waiting
 from reprise.cluster.worlds.disks.mounted.messages import GetStatus
 from reprise.cluster.worlds.disks.mounted.mount_table import unmount_at
 from reprise.cluster.worlds.disks.mounted.socket_name import short_name
-from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.errors import DaemonKilled, WorldFailed
 from reprise.cluster.worlds.linux.machine_speed import slowness
 from reprise.cluster.worlds.linux.watchdog import TICK_S, WATCHDOG
 
@@ -66,6 +67,7 @@ class DaemonWatch:
         was_silent = self._silent_s >= HURRIED_S
         try:
             self.daemon.wait(0 if self.failure else end_s)
+            self._report_signal()
         except subprocess.TimeoutExpired:
             if was_silent:  # so the nodes have waited for it, which must not be held against them
                 self._report()
@@ -80,14 +82,17 @@ class DaemonWatch:
         except Exception as error:  # noqa: BLE001 - `daemon` raises it
             self._started.set_exception(error)
             return
-        while not self._over.wait(TICK_S) and self.daemon.poll() is None:
+        while not (self.failure or self._over.wait(TICK_S)):
+            if self.daemon.poll() is not None:
+                self._report_signal()
+                break
             if self._answers():
                 self._silent_s = 0.0
             elif self._is_late():
                 self._report()
-                with suppress(WorldFailed):  # `stop` tries again
-                    self._end_disk()
-                return
+        if self.failure:
+            with suppress(WorldFailed):  # `stop` tries again
+                self._end_disk()
 
     def _answers(self) -> bool:
         """Ask once, and wait for the answer until that is late."""
@@ -117,11 +122,27 @@ class DaemonWatch:
         return self._silent_s >= (HURRIED_S if is_hurried else self.limit_s)
 
     def _report(self) -> None:
-        self.failure = self.failure or WorldFailed(
+        message = (
             f"{self._mount}: the daemon of the disk has not answered for {self._silent_s:.0f} s, "
             "and was ended; unless it was stopped or the machine is overloaded, "
             "this is a bug in Reprise"
         )
+        self._give_up(WorldFailed(message))
+
+    def _report_signal(self) -> None:
+        """Give the disk up if a signal that `stop` has not sent has ended the daemon."""
+        if self.daemon.returncode >= 0 or self._over.is_set():
+            return
+        number = signal.Signals(-self.daemon.returncode)
+        what = f"{self._mount}: the daemon of the disk was killed by {number.name}"
+        if number in (signal.SIGKILL, signal.SIGTERM):
+            advice = "if the machine ran out of memory, free some, and run the command again"
+            self._give_up(DaemonKilled(f"{what}; {advice}"))
+        else:
+            self._give_up(WorldFailed(f"{what}; this is a bug in Reprise"))
+
+    def _give_up(self, failure: WorldFailed) -> None:
+        self.failure = self.failure or failure
         if self._watchdog is not None:
             self._watchdog.give_up(self.failure)
 

@@ -2,7 +2,7 @@
 program has not synced.
 
 It starts the daemon and sends it requests. The daemon unmounts the disk and exits when its harness
-does. If the daemon was killed, its mount stays ("transport endpoint is not connected"); the next
+does. If both were killed, the mount stays ("transport endpoint is not connected"); the next
 start of any disk finds such mounts in the mount table, by their type and the process id in their
 label, and unmounts them (`mount_table`). A daemon that does not answer is ended (`daemon_watch`).
 
@@ -151,7 +151,7 @@ class PowerDisk:
 
     @property
     def failure(self) -> WorldFailed | None:
-        """Why its daemon was ended, if that did not answer."""
+        """Why the disk was given up: its daemon did not answer, or was killed."""
         return self._watch.failure if self._watch else None
 
     def start(self) -> None:
