@@ -9,15 +9,16 @@ nothing. It can also put back the nodes' other folders in place of their disks.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, Final, cast
 
 from reprise.cluster.ledger import legible
-from reprise.cluster.masking.active_masks import masked
+from reprise.cluster.worlds.disks.beside_disk import FilesBesideDisk
 from reprise.cluster.worlds.disks.control_copies import Copies
 from reprise.cluster.worlds.run_signals import signals_of
 from reprise.cluster.worlds.world import World
 from reprise.harness.checkers.run.disk_control import (
+    CHANGED_ELSEWHERE,
     CHANGED_IN_FOLDERS,
     KEEP_FILES,
     PUT_DISKS_BACK,
@@ -46,25 +47,38 @@ class DiskControlNemesis(IdleNemesis):
         self.watchers = (self.history.append,)
         self._changed: dict[str, list[str]] = {}
         """Node -> the files that the load has changed in its folder."""
+        self._beside_disks: list[FilesBesideDisk] = []
+        self._recall_load: list[Callable[[], None]] = []
+        """Each lets a client expect the writes of the load again."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """See `Nemesis`."""
         if operation.f == KEEP_FILES:
             await at_once(world, world.pause, world.nodes)
             await cast("Any", world).node_disks.use_control_copies(lambda _, copies: copies.keep())
+            beside = cast("Any", world).slots.files_beside_disks(is_local=world.name == "local")
+            self._beside_disks = [*beside.values()]
             await at_once(world, world.resume, world.nodes)
         elif operation.f == RESTART:
             await at_once(world, world.kill, world.nodes)
             await start_all(world, world.nodes)
         elif operation.f == PUT_DISKS_BACK:
-            await _restart_after(world, self._put_disk_back)
-            names = {masked(legible(name)) for names in self._changed.values() for name in names}
-            return operation.completed("info", {CHANGED_IN_FOLDERS: sorted(names)})
+            return operation.completed("info", await self._start_on_first_disks(world))
         elif operation.f == PUT_FOLDERS_BACK:
-            await _restart_after(world, self._put_folder_back)
+            await _restart_after(world, self._put_folder_back, self._recall_load)
         elif await until(world, lambda: any(map(may_have_written, self.history))):
             await world.sleep(self._load_ns)
         return operation.completed("info")
+
+    async def _start_on_first_disks(self, world: World) -> dict[str, list[str]]:
+        """Return the files that the load has changed beside the disks."""
+        elsewhere = {name for node in self._beside_disks for name in node.changed_outside_folder()}
+        memories = signals_of(world).memories
+        self._recall_load = [memory.checkpoint(is_kept=True) for memory in memories]
+        forget_load = [memory.checkpoint(is_kept=False) for memory in memories]
+        await _restart_after(world, self._put_disk_back, forget_load)
+        in_folders = {legible(name) for names in self._changed.values() for name in names}
+        return {CHANGED_IN_FOLDERS: sorted(in_folders), CHANGED_ELSEWHERE: sorted(elsewhere)}
 
     def _put_disk_back(self, node: str, copies: Copies) -> None:
         self._changed[node] = copies.put_disk_back()
@@ -73,12 +87,15 @@ class DiskControlNemesis(IdleNemesis):
         copies.put_folder_back(self._changed[node])
 
 
-async def _restart_after(world: World, change_files: Callable[[str, Copies], None]) -> None:
+async def _restart_after(
+    world: World,
+    change_files: Callable[[str, Copies], None],
+    tell_clients: Iterable[Callable[[], None]],
+) -> None:
     await at_once(world, world.kill, world.nodes)
     await cast("Any", world).node_disks.use_control_copies(change_files)
-    # As after a restore, clients connect anew, and wait for none of their earlier writes.
-    signals = signals_of(world)
-    signals.restores += 1
-    for memory in signals.memories:
-        memory.checkpoint(is_kept=False)()
+    # As after a restore, clients connect anew, and wait only for the writes that the files have.
+    signals_of(world).restores += 1
+    for tell in tell_clients:
+        tell()
     await start_all(world, world.nodes)

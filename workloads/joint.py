@@ -90,6 +90,7 @@ def joined(
         readers=any_of(*of_each("readers")),
         final_generator=any_of(*of_each("final_generator")),
         epilogue=phases(*reversed(of_each("epilogue"))),  # the first part compares the nodes
+        own_ending=phases(*reversed(of_each("own_ending"))),
         checkers=checkers,
         stimuli=stimuli,
     )

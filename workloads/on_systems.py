@@ -160,16 +160,24 @@ def on_system(
             checkers=(*checkers, FinalAnswers(), *([NodeAgreement()] if compares else [])),
         )
         if clients.is_control:
-            adapted = replace(adapted, epilogue=adapted.final_generator)
+            adapted = _in_control(adapted, adapted.final_generator, adapted.final_generator)
         return adapted, aside
     variant = replace(variant, carry=partial(carry_with_hooks, variant.carry))
     read_limits = _read_limits(workload.name, promise, clients, timeouts, limits)
-    adapted, variant = _with_ending(adapted, variant, clients, last_readers, read_limits)
+    adapted, variant, only_reads = _with_ending(
+        adapted, variant, clients, last_readers, read_limits
+    )
     reads = final if variant.final is None and workload.options.get("read_percent") else None
     adapted = _with_hooks(adapted, variant, clients, timeouts, reads=reads, nodes=nodes)
     if clients.is_control:  # these workloads begin empty, so there is nothing to compare with
-        adapted = replace(adapted, final_generator=NOTHING, epilogue=adapted.final_generator)
+        adapted = _in_control(adapted, NOTHING, only_reads)
     return adapted, aside
+
+
+def _in_control(workload: Workload, before: Generatorish, after: Generatorish) -> Workload:
+    """Return `workload` for a disk control, which reads `before` and `after` it puts disks back."""
+    own_ending = phases(workload.final_generator, workload.epilogue)
+    return replace(workload, final_generator=before, epilogue=after, own_ending=own_ending)
 
 
 def _client_checkers(
@@ -243,7 +251,7 @@ def _as_promise(
     # An application refuses to read what it has never heard of, so a failure is no reason to wait.
     impatient = replace(limits, recovery_ns=0)
     again = when_due(lambda: once_at_each_node([*load.final_reads()], threads, impatient))
-    return replace(workload, final_generator=final.first_reads(), epilogue=again)
+    return _in_control(workload, final.first_reads(), again)
 
 
 def _needing_replies(variant: OnSystem, promise: str, final: Generatorish) -> set[str]:
@@ -278,8 +286,10 @@ def _with_ending(
     clients: RunClients,
     threads: range,
     read_limits: ReadLimits,
-) -> tuple[Workload, OnSystem]:
-    """Return `workload` and its `variant` with `workloads.ending` and its checkers."""
+) -> tuple[Workload, OnSystem, Generatorish]:
+    """Return `workload` and its `variant` with `workloads.ending` and its checkers, and the reads
+    that show whether any data is left.
+    """
     known, limit_ns = Acknowledged(workload.name, variant.carry), read_limits.recovery_ns
     if clients.signals:
         clients.signals.memories.append(known)
@@ -288,8 +298,6 @@ def _with_ending(
         final = all_lists(known, FIRST_LIST if clients.is_joint else 0)
     elif variant.load is RetiringRegisters:
         final = all_registers(known)
-    elif workload.name == "watch" and clients.is_control:
-        final = watch.FROM_THE_START
     writes = (
         KeyWrites(known, limit_ns)
         if variant.writes_keys or workload.name == "watch"
@@ -308,7 +316,9 @@ def _with_ending(
     checkers += [WorksAgain(kinds, limit_ns), AnswerCounts(workload.name, kinds)]
     variant = _trying_again(variant, kinds, limit_ns)
     last_reads = ending(final, known, threads, read_limits, reads_keys=reads_keys)
-    if workload.name == "repeat" and not clients.is_control:  # there they would bring data back
+    any_data = {"watch": watch.FROM_THE_START, "lock": None}.get(workload.name, final)
+    only_reads = ending(any_data, known, threads, read_limits, reads_keys=reads_keys)
+    if workload.name == "repeat":
         last_reads = phases(last_reads, repeats_and_reads(known, threads, read_limits))
     # In a joint run, its steps must not wait for the threads of the other workloads.
     own_threads = range(clients.first, max(threads.stop, clients.first + clients.threads))
@@ -318,7 +328,7 @@ def _with_ending(
         epilogue=writes.epilogue(),
         checkers=tuple(checkers),
     )
-    return ended, variant
+    return ended, variant, on_threads(own_threads, only_reads) if any_data else NOTHING
 
 
 def _trying_again(variant: OnSystem, kinds: Collection[OperationKind], limit_ns: int) -> OnSystem:

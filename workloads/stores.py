@@ -61,6 +61,7 @@ def side_by_side(loads: Sequence[StoreLoad], burst: int, of_the_run: Collection[
         readers=any_of(*of_each("readers")),
         final_generator=any_of(*of_each("final_generator")),
         epilogue=any_of(*of_each("epilogue")),
+        own_ending=any_of(*of_each("own_ending")),
         checkers=(*checkers, Stats(only_counts=True)),
         stimuli={
             fact_of(load.store.name, fact): least

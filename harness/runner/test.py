@@ -53,6 +53,9 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True):
     checkers. `readers` run beside the load, at a pace and on threads of their own. The load
     begins `burst` operations at once. With `outlasts_healing` the healing does not wait for its
     operations, which may be waiting for the healing.
+
+    In a disk control the final generator and the epilogue only read. `own_ending` then has what the
+    two are in any other run.
     """
 
     name: str
@@ -61,6 +64,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True):
     readers: Generatorish = NOTHING
     final_generator: Generatorish = NOTHING
     epilogue: Generatorish = NOTHING
+    own_ending: Generatorish = NOTHING
     checkers: tuple[Checker, ...] = ()
     stimuli: Mapping[str, int] = {}
     options: Mapping[str, Any] = {}

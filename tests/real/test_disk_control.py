@@ -27,9 +27,9 @@ POWER_LOSS = {"f": "power-loss", "targets": ["n1"], "value": {"duration_ns": 10_
 SHORT = {"system": STORE, "world": "sim", "nodes": 1, "time_limit_s": 0.8, "concurrency": 2}
 
 
-def run(workload, store, outside="", fault=POWER_LOSS, habit="", **settings):
+def run(workload, store, outside="", fault=POWER_LOSS, habit="", *, elsewhere="", **settings):
     faults = [{**fault, "when": {"kind": "at", "time_s": 0.4}}]
-    options = {"outside": outside, "habit": habit}
+    options = {"outside": outside, "habit": habit, "elsewhere": elsewhere}
     return reprise.run(workload, store=store, faults=faults, options=options, **SHORT | settings)
 
 
@@ -67,6 +67,36 @@ def test_an_index_on_the_disk_is_not_enough(workload, world, tmp_path):
 
     assert (indexed.valid, logging.valid) == ("unknown", True)
     assert "it was gone when only log in the nodes' folders" in indexed.findings[0]["what"]
+
+
+def test_the_ids_of_requests_belong_on_the_disk_too(tmp_path):
+    """All elements are there, and only the workload's own repeats show what is missing."""
+    result = run("repeat", tmp_path, habit="ids")
+
+    assert result.valid == "unknown"
+    assert "only ids in the nodes' folders" in result.findings[0]["what"]
+    assert "took effect 2 times" in result.findings[0]["what"]
+
+
+def test_a_file_that_cannot_be_put_back_is_named(tmp_path):
+    """The records lie outside the node's folder, and go with their index."""
+    result = run(
+        "set", tmp_path / "store", "add", habit="index", elsewhere=str(tmp_path), world="local"
+    )
+
+    assert result.valid == "unknown"
+    assert f"the load has changed {tmp_path / 'log'}" in result.findings[0]["what"]
+
+
+@pytest.mark.long("variants")
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_every_workload_passes_its_own_ending_beside_a_file_that_no_start_needs(world, tmp_path):
+    """The control puts that file back, and all checkers of data judge what follows."""
+    joint = "+".join([*WRITES, "lock"])
+
+    result = run(joint, tmp_path, habit="requests", world=world, nodes=2, rate=300, time_limit_s=3)
+
+    assert result.valid is True, result.findings
 
 
 @pytest.mark.long("variants", gate=["moves-at-start-sim", "moves-later-sim"])

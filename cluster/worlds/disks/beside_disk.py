@@ -2,7 +2,8 @@
 power loss reaches them.
 
 That decides no verdict, since such a file may be a log. It only makes the *disk control* longer:
-the short run that puts a node's earlier files back, and expects the data to be gone then.
+the short run that puts a node's earlier files back, and expects the data to be gone then. Files
+outside the node's folder cannot be put back, so the control is unknown if they may hold data.
 """
 
 from __future__ import annotations
@@ -27,4 +28,8 @@ class FilesBesideDisk:
     def have_changed(self) -> bool:
         """Return whether one of them is new, or has another content."""
         in_folder = folder_contents(self._folder, self._configuration) - self._in_folder
-        return bool(in_folder or self._open_files.changed(self._processes()))
+        return bool(in_folder or self.changed_outside_folder())
+
+    def changed_outside_folder(self) -> list[str]:
+        """Return those that have changed outside of the folder, unless they look like logs."""
+        return self._open_files.changed(self._processes())

@@ -50,9 +50,8 @@ from reprise.workloads.antithesis import TEST_COMMANDS
 from reprise.workloads.ending import when_due
 from reprise.workloads.exact import EXACT
 
-_WITHOUT_READS: Final = ("lock", TEST_COMMANDS)
-"""No answer of these shows where data lies. A fencing token, for one, may come from a clock."""
 _RATE_HZ, _SIMULATED_RATE_HZ = 300.0, 100.0
+_LARGE_VALUES_HZ: Final = 100.0
 _BACKGROUND_HZ: Final = 20.0
 """The rate of a workload whose work may be done in the background: the control waits for it."""
 _SHORT_LOAD_S, _LONGEST_LOAD_S = 0.5, 15.0
@@ -65,7 +64,7 @@ _MOSTLY_ENQUEUES: Final = 90
 
 def controlled_workloads(workload: str) -> list[str]:
     """Return the parts of a joint `workload` for which there is a control."""
-    return [name for name in workloads_in(workload) if name not in _WITHOUT_READS]
+    return [name for name in workloads_in(workload) if name != TEST_COMMANDS]
 
 
 def has_control(scenario: Scenario) -> bool:
@@ -97,8 +96,10 @@ def control_of(scenario: Scenario, *, is_long: bool = False) -> Scenario:
         options.pop("queue.enqueue_percent", None)
         options["enqueue_percent"] = _MOSTLY_ENQUEUES
     rate_hz = _SIMULATED_RATE_HZ if scenario.simulated else _RATE_HZ
-    if not {*names} <= {*STARTS_EMPTY}:
+    if not {*names} <= {*STARTS_EMPTY, "lock"}:
         rate_hz = _BACKGROUND_HZ * len(names)
+    if options.get("value_bytes"):
+        rate_hz = min(rate_hz, _LARGE_VALUES_HZ)
     load_s = _SHORT_LOAD_S
     if is_long:
         rate_hz = max(rate_hz, scenario.rate)
@@ -127,32 +128,26 @@ def control_test(
     # A snapshot may go to another place than the log.
     maintenance = [{"f": MAINTAIN, "value": {"name": name}} for name in system.maintenance]
     restart = [{"f": RESTART}] if run.scenario.time_limit_s > _SHORT_LOAD_S else []
-    # A node that serves stale reads may not have replayed its log yet.
-    settle_ns = round(min(system.settle_s, _REPLAY_S) * SECOND_NS)
     failover_ns = round(system.failover_timeout_s * SECOND_NS)
     control = DiskControlNemesis(round(run.scenario.time_limit_s * SECOND_NS))
-    checker = DiskControl(run.scenario.workload)
+    checker = DiskControl(run.scenario.workload, usual.checkers)
 
-    def start_and_read(step: str) -> Generator:
-        start = [{"f": step}, {"f": CATCH_UP}, sleep(settle_ns)]
-        return phases(nemesis(start), clients(workload.epilogue))
-
-    def read_again_later() -> Generatorish:
-        if checker.is_data_back(control.history):
-            return None
-        return phases(nemesis(sleep(failover_ns)), clients(workload.epilogue))
+    def start_after(step: str, settle_s: float) -> Generator:
+        # A node that serves stale reads may not have replayed its log yet.
+        return nemesis([{"f": step}, {"f": CATCH_UP}, sleep(round(settle_s * SECOND_NS))])
 
     def without_folders() -> Generatorish:
         if not changed_in_folders(control.history):
             return None
-        return phases(start_and_read(PUT_FOLDERS_BACK), when_due(read_again_later))
+        return phases(start_after(PUT_FOLDERS_BACK, system.settle_s), clients(workload.own_ending))
 
     generator = phases(
         nemesis({"f": KEEP_FILES}),
         beside(nemesis([{"f": AWAIT_WRITES}, sleep(0)]), load),
         nemesis([*maintenance, *restart, {"f": CATCH_UP}]),
         clients(workload.final_generator),
-        start_and_read(PUT_DISKS_BACK),
+        start_after(PUT_DISKS_BACK, min(system.settle_s, _REPLAY_S)),
+        clients(workload.epilogue),
         when_due(without_folders),
     )
     nemeses: list[Nemesis] = [

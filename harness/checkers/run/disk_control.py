@@ -4,20 +4,27 @@ A power loss, a disk fault or a restore reaches only the ``data`` folders. A sto
 records elsewhere survives them all, even if it never syncs. So one short run writes, kills all
 nodes, puts their disks back as they were before the first write, and reads. The data must be gone.
 
-It would be gone too if the disks had only an index of the records. So if the load has changed files
-in the nodes' folders, these are put back next, in place of the disks. The data must then be there.
+It would be gone too if the disks had only an index of the records, or all but the ids of requests.
+So if the load has changed files in the nodes' folders, these are put back next, in place of the
+disks. The workload's own ending follows, and its own checkers must find nothing. Files that lie
+anywhere else are not ours to put back, so the control cannot decide about them.
 """
 
 import reprlib
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from msgspec.structs import replace
+
 from reprise.cluster.requests import MISSING
-from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.checker import Checker, Run, Verdict, check_safely
 from reprise.harness.checkers.evidence import obstructed, untested
+from reprise.harness.checkers.finding_order import summary
 from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.read_back import ReadBack
+from reprise.harness.checkers.run.stuck_keys import StuckKeys
 from reprise.harness.checkers.run.unused_disks import some_files
-from reprise.harness.checkers.traits import Traits
+from reprise.harness.checkers.traits import Traits, traits_of
 from reprise.harness.history.joint import plain_name, workload_of
 from reprise.harness.history.operation import NEMESIS, READ_BACK, Operation
 from reprise.harness.history.values import frozen
@@ -30,6 +37,8 @@ PUT_FOLDERS_BACK: Final = "put-folders-back"
 """Operations of the control's nemesis."""
 CHANGED_IN_FOLDERS: Final = "changed_in_folders"
 """The field in which `PUT_DISKS_BACK` names the files that the load has changed there."""
+CHANGED_ELSEWHERE: Final = "changed_elsewhere"
+"""The same for the files outside of the disks and the folders."""
 
 STARTS_EMPTY: Final = ("append", "bank", "counter", "queue", "register", "repeat", "set", "watch")
 """The workloads in which every value that a read returns stems from the load."""
@@ -67,8 +76,10 @@ class DiskControl:
     name = "disk control"
     traits = Traits(promise="none", explains_unknown=True)
 
-    def __init__(self, workload: str) -> None:
+    def __init__(self, workload: str, checkers: Sequence[Checker] = ()) -> None:
+        """`checkers` are those of the workload."""
         self._workload = workload
+        self._checkers = [*filter(_judges_what_is_stored, checkers)]
         self._must_read = any(name in STARTS_EMPTY for name in workloads_in(workload))
 
     def check(self, run: Run) -> Verdict:
@@ -90,22 +101,45 @@ class DiskControl:
             return self._inconclusive("nothing was read afterwards")
         if reads and not any(read.type == "ok" or read.error_code in _REFUSALS for read in reads):
             return self._inconclusive(f"no read got an answer afterwards ({reads[-1].error})")
-        if changed_in_folders(history) and not self.is_data_back(history):
+        if changed_in_folders(history) and (doubt := self._without_folders(run)) is not None:
+            return doubt
+        if files := _changed(history, CHANGED_ELSEWHERE):
             what = (
-                "the data is not on the disks that Reprise controls: it was gone when only "
-                f"{some_files(changed_in_folders(history))} in the nodes' folders had lost the "
-                f"load; {_ADVICE}"
+                "the control could not show that the data is on the nodes' disks: the load has "
+                f"changed {some_files(files)}, which no power loss reaches; keep data in "
+                "{data} (node.data), and all other files in {folder} (node.folder)"
             )
             return obstructed(self.name, {}, what)
         return Verdict(valid=True)
 
-    def is_data_back(self, history: Sequence[Operation]) -> bool:
-        """Return whether a read after `PUT_FOLDERS_BACK` has shown what went with the disks."""
-        before, without_disks, without_folders = self._reads_in(history)
-        return bool(without_folders.with_data) or any(
-            without_folders.answers.get(request) == answer != without_disks.answers.get(request)
-            for request, answer in before.answers.items()
-        )
+    def _without_folders(self, run: Run) -> Verdict | None:
+        """Judge the workload's ending on the disks alone; return None if nothing is lacking."""
+        files = some_files(changed_in_folders(run.history))
+        when = f"when only {files} in the nodes' folders had lost the load"
+        for node, reason in self._reads_in(run.history)[-1].behind.items():
+            return self._inconclusive(f"{node} did not start {when} ({reason}); {_ADVICE}")
+        own_run = replace(run, history=_without_first_disks(run.history))
+        verdicts = [check_safely(checker, own_run) for checker in self._checkers]
+        for verdict in verdicts:
+            if verdict.valid is False:
+                what = (
+                    f"the data is not on the disks that Reprise controls: it was gone {when}: "
+                    f"{summary(verdict.evidence[0])}; {_ADVICE}"
+                )
+                return obstructed(self.name, {}, what)
+        for verdict in verdicts:
+            if verdict.valid is not True:
+                return self._inconclusive(f"{when}, {summary(verdict.evidence[0])}")
+        if not self._has_answered_after_restart(run.history):
+            return self._inconclusive(f"no request got an answer {when}; {_ADVICE}")
+        return None
+
+    def _has_answered_after_restart(self, history: Sequence[Operation]) -> bool:
+        """A workload of the user's may have no final operations."""
+        completions = self._reads_in(history)[-1].completions
+        if not completions:
+            return not self._must_read
+        return any(completion.type == "ok" for completion in completions)
 
     def _inconclusive(self, reason: str) -> Verdict:
         what = f"the control could not show that the data is on the nodes' disks: {reason}"
@@ -136,8 +170,25 @@ class DiskControl:
 
 def changed_in_folders(history: Sequence[Operation]) -> list[str]:
     """Return the files that the load has changed in the nodes' folders."""
+    return _changed(history, CHANGED_IN_FOLDERS)
+
+
+def _changed(history: Sequence[Operation], field: str) -> list[str]:
     steps = (event.value for event in history if event.f == PUT_DISKS_BACK and event.value)
-    return [name for value in steps for name in value[CHANGED_IN_FOLDERS]]
+    return [name for value in steps for name in value[field]]
+
+
+def _judges_what_is_stored(checker: Checker) -> bool:
+    """The others would judge what the nodes did on the disks that were put back."""
+    is_of_ending = checker.name.rpartition("/")[2] in (ReadBack.name, StuckKeys.name)
+    return is_of_ending or traits_of(checker).promise == "data"
+
+
+def _without_first_disks(history: Sequence[Operation]) -> list[Operation]:
+    """Return the history of the last disks: as if the first had never been put back."""
+    steps = [event.f for event in history]
+    kept = [*history[: steps.index(PUT_DISKS_BACK)], *history[steps.index(PUT_FOLDERS_BACK) :]]
+    return [replace(event, index=index) for index, event in enumerate(kept)]
 
 
 def _kept_data(before: _Reads, without_disks: _Reads) -> str:

@@ -5,6 +5,7 @@ node passes its requests on. The `METHODS` that are named have their log in `OUT
 habit ``index``, a start takes only as many of its records as the log in `FOLDER` has counted. With
 ``requests``, a file in `OUTSIDE` lists all requests. With ``moves-at-start`` and ``moves-later``,
 the records go from `FOLDER` to `OUTSIDE` at a start, or when the process has run for a second.
+With ``ids``, a start knows only the ids of requests that a file in `OUTSIDE` lists.
 """
 
 import json
@@ -131,6 +132,9 @@ def answer(line):
         if habit == "requests":
             with Path(outside, "requests").open("ab") as requests:
                 requests.write(line)
+        if habit == "ids" and record[1] == "add_once":
+            with Path(outside, "ids").open("a") as ids:
+                print(*record[2:4], file=ids)
         if record[1] not in READS:
             log = outside_log if record[1] in methods.split(",") else own_log
             log.write(json.dumps(record).encode() + b"\n")
@@ -176,6 +180,10 @@ started_s = time.monotonic()
 own_log = replayed(folder)
 counted = Path(folder, "log").read_bytes().count(b"count") if habit == "index" else None
 outside_log = (methods or habit.startswith("moves")) and replayed(outside, counted)
+if habit == "ids":
+    Path(outside, "ids").touch()
+    listed = Path(outside, "ids").read_text().splitlines()
+    data.answers = {key: at for key, at in data.answers.items() if f"{key[0]} {key[1]}" in listed}
 if habit == "moves-at-start":
     move_records()
 Server((address, PORT), Connection).serve_forever()

@@ -1,4 +1,6 @@
-"""Describes server.py. `-o outside=add` keeps the log of these methods in the node's folder."""
+"""Describes server.py. `-o outside=add` keeps the log of these methods in the node's folder, or
+in the folder that the option `elsewhere` names.
+"""
 
 import json
 import socket
@@ -22,10 +24,11 @@ class Store(System):
 
     nodes, port = 2, 7000
     settle_s, recovery_timeout_s, failover_timeout_s = 0.1, 5, 1
-    options = {"outside": "", "habit": ""}  # noqa: RUF012 - as users write it
+    options = {"outside": "", "habit": "", "elsewhere": ""}  # noqa: RUF012 - as users write it
 
     def command(self, node):
-        places = [node.data, node.folder, self.options["outside"], self.options["habit"]]
+        beside = self.options["elsewhere"] or node.folder
+        places = [node.data, beside, self.options["outside"], self.options["habit"]]
         return [sys.executable, "-S", SERVER, node.address, node.nodes[0].address, *places]
 
     def client(self, node):
