@@ -49,6 +49,7 @@ MODULES = {
     "harness/records/failure_cause.py": _OF_RUNS,
     "commands/campaign/judge/verdict.py": _OF_SEARCHES,
     "commands/campaign/judge/run_record.py": _OF_SEARCHES,
+    "commands/campaign/judge/fault_kinds.py": _OF_SEARCHES,
     "commands/campaign/judge/second_tries.py": _OF_SEARCHES,
     "commands/campaign/search/attempt_result.py": _OF_SEARCHES,
     "commands/campaign/search/reruns.py": _OF_SEARCHES,

@@ -107,9 +107,15 @@ def crashes_by_row(output: str) -> dict[int, LoggedCrash]:
     return crashes
 
 
+def may_have_backtrace(output: str) -> bool:
+    """Return False for most output without one, far quicker than parsing would."""
+    signs = (TRACEBACK, "  at ", "\tat ", "goroutine ", "stack backtrace:", " #0 ")
+    return any(sign in output for sign in signs)
+
+
 def counted_crashes(output: str) -> Counter[LoggedCrash]:
     """Return how often each backtrace stands in `output`. Numbers in its error may differ."""
-    if not any(sign in output for sign in (TRACEBACK, "  at ", "\tat ", "goroutine ")):
+    if not may_have_backtrace(output):
         return Counter()
     firsts: dict[tuple[str, str], LoggedCrash] = {}
     return Counter(

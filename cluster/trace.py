@@ -388,12 +388,14 @@ class Backtrace(_Fact, frozen=True, tag="backtrace"):
     checkers get it: a stored run has the log, and its findings have both fields.
 
     One with `repeats` belongs to neither: the node has logged it so often near the end of the run.
+    Nor does one with `in_all`: its process has logged it so often.
     """
 
     error: str
     place: str
     is_fatal: bool
     repeats: int = 0
+    in_all: int = 0
 
 
 class Asserted(_Fact, frozen=True, tag="asserted"):

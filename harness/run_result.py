@@ -317,6 +317,8 @@ class Summary(RunResult, frozen=True, kw_only=True):
     kinds, and a ``budget`` that should do. It may also have the ``untried`` entries, lack
     ``crash_states``, and say what took the ``time``.
     """
+    traceback_runs: dict[str, str] = {}
+    """For each traceback that the program has survived in a search: a run that was kept."""
     is_too_short: bool = False
     """Whether a search is unknown only for lack of time, and has seeds that passed."""
     everyday: dict[str, dict[str, str]] = {}

@@ -64,6 +64,8 @@ PROFILE = "profile"
 """The option that names the mix of faults which a search of the reference cluster drew."""
 TRIAL = "trial"
 """The kind of run that has no faults, and lasts until the system has served for a second."""
+FAULT_ROUND = "fault round"
+"""The kind of run that has the kinds of fault which the seeds of a search lack."""
 DISK_CONTROL = "disk control"
 """The kind of run which shows that a system keeps its data on the disks that faults reach."""
 

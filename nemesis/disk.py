@@ -24,6 +24,7 @@ from reprise.nemesis.package import ListedNemesis, Package, random_faults
 from reprise.nemesis.targets import shuffled, targets_of
 
 _PATHS = ("g0/wal", "g0/store", "g0/snap", "")
+ERROR_KINDS = ("eio", "full")
 _KINDS = ("eio", "full", "slow")
 _START_NS = SECOND_NS // 10
 """How long a node may run on a disk that returns too little, if it starts at all."""
@@ -108,14 +109,14 @@ def disk(options: Mapping[str, Any]) -> Package:
     the default faults of a system have none; it takes ``--nemesis disk``.
     """
     nodes = options["nodes"]
-    paths = options.get("disk_paths", _PATHS)
+    paths, kinds = options.get("disk_paths", _PATHS), options.get("disk_kinds", _KINDS)
 
     def draw_fault(context: Context) -> Generatorish:
         draw = context.random.below
         return {
             "f": "disk-fault",
             "value": {
-                "kind": _KINDS[draw(len(_KINDS))],
+                "kind": kinds[draw(len(kinds))],
                 "path": paths[draw(len(paths))],
                 "extra_ns": (1 + draw(100)) * SECOND_NS // 1000,
                 "duration_ns": (100 + draw(900)) * SECOND_NS // 1000,

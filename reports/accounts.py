@@ -21,6 +21,7 @@ _WHY: Final = {
     "unchecked": "cut off by the end of the search, with no time to check the history",
     "crash state": "{outcome}: a crash state with a new cause",
     "disk control": "{outcome}: the control which shows that the data is on the disks",
+    "fault round": "{outcome}: a short run with the kinds of fault that the seeds lacked",
     "control": "{outcome}: the rebuilt state of a crash that the nodes have survived: {what}",
 }
 _FAULTS: Final = {

@@ -22,6 +22,7 @@ from reprise.reports.accounts import runs_phrase, thin_phrase
 from reprise.reports.night_bug_rows import BugRow
 from reprise.reports.night_cause_rows import CauseRow
 from reprise.reports.tested import states_phrase
+from reprise.reports.tracebacks import survived_phrase
 from reprise.reports.verdicts import planted_bug
 from reprise.reports.wording import counted
 
@@ -269,8 +270,12 @@ def outcome_phrase(step: PlanEntry, outcome: EntryOutcome | None) -> str:
 
 
 def account_of(run: RunLine) -> str:
-    """Return the end of a sentence about a search that is thin or had more runs than seeds."""
+    """Return the end of a sentence about a search that is thin or had more runs than seeds, or
+    about a pass with tracebacks.
+    """
     states = states_phrase(Summary(crash_states=run.crash_states))
     thin = thin_phrase(run.thin, 'budget = "{}"')
     parts = [thin, states, runs_phrase(run.runs) if run.set_aside else ""]
+    if run.valid is True:
+        parts.append(survived_phrase(run.tracebacks, run.traceback_runs))
     return "".join(f"; {part}" for part in parts if part)

@@ -24,6 +24,7 @@ from reprise.harness.checkers.checker import verdict_word
 from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding_order import after_meaning, summary
 from reprise.harness.checkers.run.fired_faults import FIRED
+from reprise.harness.checkers.run.survived_errors import SURVIVED_TRACEBACKS
 from reprise.harness.history.operation import Operation
 from reprise.harness.history.shown import printable
 from reprise.harness.manual import with_installed_pages
@@ -69,6 +70,7 @@ from reprise.reports.story_chart import story_chart
 from reprise.reports.term_explanations import explained
 from reprise.reports.tested import states_phrase, table_of
 from reprise.reports.totals import CAPPED, is_capped, shown_kinds, totals
+from reprise.reports.tracebacks import survived_phrase
 from reprise.reports.verdicts import (
     badge_of,
     headline,
@@ -374,6 +376,7 @@ def _about(results: RunResult, nodes: int, end_ns: int, printed: int) -> list[tu
     groups = max(results.groups, printed)
     shown = f", of which the chart shows {GROUPS_MAX}" if printed > GROUPS_MAX else ""
     commit = Commit.of(results.commit)
+    tracebacks = (results.search or results).facts.get(SURVIVED_TRACEBACKS, {})
     pairs = [
         ("workload", results.workload),
         ("system", results.system),
@@ -385,6 +388,7 @@ def _about(results: RunResult, nodes: int, end_ns: int, printed: int) -> list[tu
         ("source of the promise", results.promise_source),
         ("model of the disk", results.disk_rule),
         ("limits", "; ".join(limit_phrases(results))),
+        ("tracebacks", survived_phrase(tracebacks, {}) if results.valid is True else ""),
         ("world", results.world),
         ("seed", results.seed if results.workload else None),
         ("nodes", nodes or None),

@@ -11,11 +11,13 @@ from typing import Any, Final
 from reprise.commands.cli.fitting import Verbatim
 from reprise.commands.cli.wrapping import wrapped
 from reprise.harness.checkers.run.rejoin import REPAIRS
+from reprise.harness.checkers.run.survived_errors import SURVIVED_TRACEBACKS
 from reprise.harness.checkers.run.unexpected_exits import EXCUSED_MESSAGES, EXITS_EXCUSED
 from reprise.harness.records.cause_groups import groups_of_run, signature_of
 from reprise.harness.run_result import Summary
 from reprise.reports.incidents import accepted_phrase
 from reprise.reports.services import service_label
+from reprise.reports.tracebacks import traceback_phrases
 from reprise.reports.wording import counted
 
 CAUSES_SHOWN = 10
@@ -76,6 +78,18 @@ def allowed_lines(summary: Summary) -> list[str]:
     for message, count in sorted(summary.facts.get(EXCUSED_MESSAGES, {}).items()):
         service, colon, text = message.partition(": ")
         lines += wrapped(f"    {count:,} of ", f"{service_label(summary, service)}{colon}{text}")
+    return lines
+
+
+def traceback_lines(summary: Summary) -> list[str]:
+    """Return the tracebacks that the program has logged and survived in a pass."""
+    counts = summary.facts.get(SURVIVED_TRACEBACKS, {}) if summary.valid is True else {}
+    phrases = traceback_phrases(counts)
+    lines = ["  survived:  the program logged these tracebacks, and went on:"] if phrases else []
+    for traceback, phrase in phrases.items():
+        lines += wrapped("    ", phrase)
+        if run := summary.traceback_runs.get(traceback):
+            lines.append(Verbatim(f"      kept: {run}"))
     return lines
 
 

@@ -25,6 +25,7 @@ from reprise.commands.cli.accepted_lines import (
     accepted_lines,
     allowed_lines,
     how_to_accept,
+    traceback_lines,
 )
 from reprise.commands.cli.finding_lines import (
     FINDINGS_SHOWN,
@@ -169,7 +170,7 @@ def _blocks(summary: Summary, *, verbose: bool = False, all_runs: bool = False) 
         Block(Need.ALWAYS, wrapped("  error:     ", summary.error)),
         *_command_blocks(summary, card),
         Block(Need.ALWAYS, how_to_accept(summary)),
-        Block(Need.DETAIL, [*accepted, *allowed_lines(summary)]),
+        Block(Need.DETAIL, [*accepted, *allowed_lines(summary), *traceback_lines(summary)]),
         Block(Need.CONTEXT, _tested(summary) if is_failure else []),
         Block(Need.CONTEXT, _of_valid_seeds(summary, verbose=verbose)),
         Block(Need.CONTEXT, account_lines(summary) if has_account else []),
@@ -268,7 +269,8 @@ def _short_pass(summary: Summary) -> list[str]:
     ticks = guarantee_lines([summary])
     first = 1 if summary.services else MAIN_LINES
     ticks = with_fewer_ticks(ticks, free - len(gap_lines(summary, 0)), first=first)
-    return [*top, *ticks, *gap_lines(summary, free - len(ticks)), *middle, *end]
+    gaps = gap_lines(summary, free - len(ticks))
+    return [*top, *ticks, *gaps, *middle, *traceback_lines(summary), *end]
 
 
 def _print_lines(lines: Iterable[str]) -> None:
@@ -401,7 +403,7 @@ def _job_lines(
     lines += wrapped("  gaps:      ", gaps)
     lines += wrapped("  cluster:   ", cluster_phrase(runs))
     lines += accepted_in_short(runs)
-    lines += [line for run in runs for line in allowed_lines(run)]
+    lines += [line for run in runs for line in (*allowed_lines(run), *traceback_lines(run))]
     lines += _promise(runs[0], verbose=False)
     lines += [line for run in runs[1:] for line in _limits(run) if line not in lines]
     lines += wrapped("  words:     ", explained(runs[0].workload, runs[0].system))

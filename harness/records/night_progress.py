@@ -13,6 +13,7 @@ import msgspec
 
 from reprise.harness.checkers.checker import Valid, verdict_word
 from reprise.harness.checkers.finding_order import summary as summary_of
+from reprise.harness.checkers.run.survived_errors import SURVIVED_TRACEBACKS
 from reprise.harness.records.cause_groups import signature_of
 from reprise.harness.records.failure_cause import signatures_of
 from reprise.harness.records.night_plan import PlanEntry
@@ -64,6 +65,9 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     set_aside: list[dict[str, Any]] = []
     thin: dict[str, Any] = {}
     is_too_short: bool = False
+    tracebacks: dict[str, int] = {}
+    """Those that the program has logged and survived, with their counts."""
+    traceback_runs: dict[str, str] = {}
     crash_states: dict[str, Any] = {}
     """Of a search: as in its `Summary`."""
     explored: bool = False
@@ -207,6 +211,8 @@ def run_line(summary: Summary, latencies_ns: Sequence[int] = ()) -> RunLine:
         set_aside=summary.set_aside,
         thin=summary.thin,
         is_too_short=summary.is_too_short,
+        tracebacks=summary.facts.get(SURVIVED_TRACEBACKS, {}),
+        traceback_runs=summary.traceback_runs,
         crash_states=summary.crash_states,
         operations=count,
         all_operations=_succeeded(summary),

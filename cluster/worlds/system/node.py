@@ -35,6 +35,7 @@ from reprise.cluster.trace import (
 from reprise.cluster.worlds.message_points import MessagePoint
 from reprise.cluster.worlds.system import assertions
 from reprise.cluster.worlds.system.hosts import SystemHost
+from reprise.cluster.worlds.system.log_backtraces import backtraces_in
 from reprise.cluster.worlds.system.log_search import find_matches, first_of_each_error, skip_to
 from reprise.cluster.worlds.system.port_history import PortHistory
 from reprise.cluster.worlds.world import AwaitedEvent
@@ -285,15 +286,29 @@ def matches(
     slot: NodeSlot, patterns: Sequence[str], open_log: Callable[[], BinaryIO]
 ) -> Iterator[Logged | Backtrace]:
     """Yield the first lines of a node's log that match one of `patterns`, with their incarnation,
-    and a backtrace that it repeats.
+    and its backtraces.
     """
-    if not patterns or not slot.incarnations or not slot.host.log.exists():
+    if not slot.incarnations or not slot.host.log.exists():
         return
-    yield from slot.repeated_backtraces()
     ends = [
         *(incarnation.log_start for incarnation in slot.incarnations[1:]),
         slot.host.log.stat().st_size,
     ]
+    with open_log() as log:
+        for incarnation, last in zip(slot.incarnations, ends, strict=True):
+            for found, count in backtraces_in(log, last):
+                yield Backtrace(
+                    at_ns=incarnation.ended_ns,
+                    node=slot.name,
+                    incarnation=incarnation.number,
+                    error=found.error,
+                    place=found.place,
+                    is_fatal=False,
+                    in_all=count,
+                )
+    if not patterns:
+        return
+    yield from slot.repeated_backtraces()
     with open_log() as log:
         for incarnation, last in zip(slot.incarnations, ends, strict=True):
             for end, at_ns in incarnation.log_parts(last):

@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from reprise.commands.campaign.judge.fault_kinds import NO_DEMAND, FaultDemand
 from reprise.commands.campaign.judge.run_record import SEED, AttemptKind
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.run_result import RunResult
@@ -63,6 +64,8 @@ class Goals(msgspec.Struct, frozen=True, kw_only=True):
     untested_workloads: Sequence[str] = ()
     kinds_of_fault: Collection[str] = ()
     """The nemeses that the seeds draw. At least one must have fired."""
+    needed_faults: FaultDemand = NO_DEMAND
+    """Each of these must have fired."""
     facts: Mapping[str, int] = {}
     """The smallest sum of each over all seeds."""
     guarantees: Mapping[str, str] = {}

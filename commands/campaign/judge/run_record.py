@@ -8,6 +8,7 @@ The values of states and kinds are stored by nights, and printed in JSON.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, Final, Literal
 
 import msgspec
@@ -18,8 +19,9 @@ from reprise.harness.checkers.acceptance import Sighting
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.checkers.finding_order import summary
 from reprise.harness.checkers.run.cut_off import BUDGET, OVERDUE_WORK, WAITED
-from reprise.harness.checkers.run.episode_facts import PLANNED_DONE
+from reprise.harness.checkers.run.episode_facts import PLANNED_DONE, PLANNED_IN_PART
 from reprise.harness.checkers.run.expired_waits import WAITED_OUT
+from reprise.harness.checkers.run.survived_errors import SURVIVED_TRACEBACKS
 from reprise.harness.checkers.run.unused_disks import NEEDS_CONTROL
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.generator import SECOND_NS
@@ -32,7 +34,9 @@ from reprise.harness.run_result import RunResult
 AttemptOutcome = Literal["passed", "failed", "masked", "unknown", "error", "cut off"]
 """An attempt is *masked* if a cause that is accepted, or not its own, kept it from a verdict."""
 
-AttemptKind = Literal["seed", "trial", "recording", "control", "crash state", "disk control"]
+AttemptKind = Literal[
+    "seed", "trial", "recording", "control", "crash state", "disk control", "fault round"
+]
 """An aimed run is a seed that has judged crash states of its own."""
 SEED: Final = "seed"
 RECORDING: Final = "recording"
@@ -41,6 +45,8 @@ CONTROL: Final = "control"
 """The state of a crash that its recording has really survived."""
 DISK_CONTROL: Final = "disk control"
 """It shows that the data is on the disks. This is also the state of one that has a verdict."""
+FAULT_ROUND: Final = "fault round"
+"""It has the kinds of fault that the seeds lack. It is also the state of one without a finding."""
 
 CauseAndAcceptance = tuple[Cause, bool]
 """A signature, and whether it is accepted. That depends on the faults before each finding."""
@@ -57,6 +63,7 @@ AttemptState = Literal[
     "unchecked",
     "crash state",
     "disk control",
+    "fault round",
 ]
 COUNTED: Final = ""
 """It gives its seed a verdict. No run in another state does."""
@@ -179,10 +186,19 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def covered(self) -> tuple[str, ...]:
-        """The goals that it has tried. An accepted cause would stop a second attempt too."""
+        """The goals that it has tried: no planned fault of which a round has missed. An accepted
+        cause would stop a second attempt too.
+        """
         if self.is_judged:
-            return (*self.goals, *self.facts.get(PLANNED_DONE, ()))
+            done, in_part = self.facts.get(PLANNED_DONE, {}), self.facts.get(PLANNED_IN_PART, {})
+            return (*self.goals, *(name for name in done if done[name] > in_part.get(name, 0)))
         return self.goals if self.outcome == "masked" and self.accepted_causes else ()
+
+    @property
+    def tracebacks(self) -> Mapping[str, int]:
+        """What the program has logged and survived in it, if it has passed."""
+        is_told = self.outcome == "passed" and self.state in (COUNTED, FAULT_ROUND)
+        return self.facts.get(SURVIVED_TRACEBACKS, {}) if is_told else {}
 
     @property
     def may_be_replaced(self) -> bool:

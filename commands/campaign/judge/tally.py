@@ -19,8 +19,10 @@ from typing import Any, Final
 import msgspec
 
 from reprise.commands.campaign.judge.fact_sums import sum_facts
+from reprise.commands.campaign.judge.fault_kinds import KindsTried
 from reprise.commands.campaign.judge.run_record import (
     COUNTED,
+    FAULT_ROUND,
     OF_RECORDINGS,
     AttemptOutcome,
     AttemptState,
@@ -57,8 +59,11 @@ class Tally:
         """By whether the attempts began from a crash in a recording."""
         self.slowest_start_s = 0.0
         self._others: dict[Hashable, Alike] = {}
+        self.kinds = KindsTried()
+        self.traceback_runs: dict[str, str] = {}
+        """A traceback that the program has survived -> the first stored run that has it."""
 
-        # All that follows is of the seeds alone.
+        # All that follows is of the seeds alone. The facts include those of fault rounds.
         self.telling_seeds: list[RunRecord] = []
         """Each is the first with some trait."""
         self.seeds = self.not_valid = self.masked = self.checked_twice = 0
@@ -120,6 +125,12 @@ class Tally:
             waits = self.waits[record.kind in OF_RECORDINGS]
             waits.runs += 1
             waits.longest_s = max(waits.longest_s, record.waited_s)
+        if record.state in (COUNTED, FAULT_ROUND):
+            self.kinds.add(record)
+        for traceback in record.tracebacks if record.run else ():
+            self.traceback_runs.setdefault(traceback, record.run)
+        if (record.state, record.outcome) == (FAULT_ROUND, "passed"):
+            sum_facts(self.passed_facts, record.facts)
         if record.state == COUNTED:
             self._keep_if_telling(record)
             self._add_to_sums(record)

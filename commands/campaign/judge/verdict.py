@@ -40,6 +40,7 @@ from reprise.harness.checkers.run.crash_facts import (
     kinds_without_effect,
 )
 from reprise.harness.checkers.run.cut_off import STUCK_MIN_S
+from reprise.harness.fault_names import listed_faults
 from reprise.harness.records.fix_evidence import UNPROVEN, Lack
 from reprise.harness.scenario import CRASH_REPLAY
 
@@ -198,6 +199,8 @@ def _what_seeds_lack(goals: Goals, tally: Tally, budget: str) -> list[_Reason]:
     elif has_no_fault and not _had_other_faults(facts):
         words = f"no run with faults has ended; search longer (--budget {budget})"
         reasons.append(_Reason(words, needs_only_time=True))
+    else:
+        reasons += _faults_lacking(goals, tally, budget)
     too_little = f"too little happened for a pass: over all seeds ({seeds})"
     reasons += [
         _Reason(f"{too_little}, {fact} must be at least {least}", needs_only_time=False)
@@ -218,6 +221,25 @@ def _what_seeds_lack(goals: Goals, tally: Tally, budget: str) -> list[_Reason]:
             how_long = f" (--budget {budget})" if was_never_called else ""
             words = f"{unanswered.workload}: {unanswered.reason}{how_long}"
             reasons.append(_Reason(words, needs_only_time=was_never_called))
+    return reasons
+
+
+def _faults_lacking(goals: Goals, tally: Tally, budget: str) -> list[_Reason]:
+    """Return why the kinds of fault that the system asks for keep the search from a pass."""
+    missing = tally.kinds.missing(goals.needed_faults)
+    reasons = []
+    if in_vain := [kind for kind in missing if kind in tally.kinds.in_vain]:
+        words = (
+            f"these faults never had an effect: {listed_faults(in_vain)}; if they cannot have one "
+            "on this system, leave them out of its `faults`, or of --nemesis"
+        )
+        reasons.append(_Reason(words, needs_only_time=False))
+    if untried := [kind for kind in missing if kind not in in_vain]:
+        words = (
+            f"no run with these faults has passed: {listed_faults(untried)}; "
+            f"search longer (--budget {budget})"
+        )
+        reasons.append(_Reason(words, needs_only_time=True))
     return reasons
 
 

@@ -31,6 +31,7 @@ from reprise.harness.runner.test import (
 )
 from reprise.harness.scenario import (
     ALL_NEMESES,
+    FAULT_ROUND,
     NO_NEMESIS,
     SURVIVABLE,
     At,
@@ -196,6 +197,7 @@ def make_test(
     exact = exact_faults(scenario.faults) if scenario.faults else None
     limit_ns = round(scenario.time_limit_s * SECOND_NS)
     exact_faults_checker = ExactFaults(scenario.faults, must_strike=scenario.must_strike)
+    named_faults = NamedFaults(strikes, only_counts=scenario.kind == FAULT_ROUND)
     # Even an empty opening would keep the first events from exact faults.
     opening: Generatorish = None
     faults_ns = limit_ns
@@ -229,7 +231,7 @@ def make_test(
             [
                 *workload.checkers,
                 *([exact_faults_checker] if scenario.faults else ()),
-                *([NamedFaults(strikes)] if strikes else ()),
+                *([named_faults] if strikes else ()),
                 *([EpisodeFacts(effect_of)] if faults.outlasts else ()),
                 *([clocks] if "realtime" in faults.needs else ()),
             ],

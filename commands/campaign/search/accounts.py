@@ -21,6 +21,7 @@ from reprise.commands.campaign.judge.run_record import (
     CRASH_STATE,
     CUT_OFF,
     DISK_CONTROL,
+    FAULT_ROUND,
     LATE,
     NOT_STARTED,
     OF_RECORDINGS,
@@ -64,7 +65,7 @@ def accounts_of(tally: Tally) -> dict[str, Any]:
     others = [
         alike
         for alike in tally.others
-        if alike.first.run or alike.first.kind not in (*OF_RECORDINGS, DISK_CONTROL)
+        if alike.first.run or alike.first.kind not in (*OF_RECORDINGS, DISK_CONTROL, FAULT_ROUND)
     ]
     valid, invalid = tally.ended[COUNTED, "passed"], tally.ended[COUNTED, "failed"]
     counts = Counter(valid=valid, invalid=invalid, unknown=tally.not_valid - invalid)

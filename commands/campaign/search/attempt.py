@@ -10,6 +10,7 @@ import msgspec
 
 from reprise.commands.campaign.judge.run_record import (
     DISK_CONTROL,
+    FAULT_ROUND,
     RECORDING,
     SEED,
     TRIAL,
@@ -47,12 +48,16 @@ class Attempt(msgspec.Struct, frozen=True):
             return self.state.kind
         if self.scenario.kind == DISK_CONTROL:
             return DISK_CONTROL
+        if self.scenario.kind == FAULT_ROUND:
+            return FAULT_ROUND
         return TRIAL if self.is_trial else RECORDING if self.is_recorded else SEED
 
     @property
     def is_trial(self) -> bool:
-        """Whether it tries joint workloads. Trials and disk controls have numbers below 0."""
-        return self.number < 0 and self.scenario.kind != DISK_CONTROL
+        """Whether it tries joint workloads. Trials, disk controls and fault rounds have numbers
+        below 0.
+        """
+        return self.number < 0 and self.scenario.kind not in (DISK_CONTROL, FAULT_ROUND)
 
     @property
     def is_first(self) -> bool:
@@ -62,7 +67,7 @@ class Attempt(msgspec.Struct, frozen=True):
     @property
     def is_needed(self) -> bool:
         """Whether the search cannot pass without it, so that it gets time beyond the budget."""
-        return self.kind == DISK_CONTROL
+        return self.kind in (DISK_CONTROL, FAULT_ROUND)
 
     @property
     def is_short(self) -> bool:

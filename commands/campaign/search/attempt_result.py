@@ -14,6 +14,7 @@ from reprise.commands.campaign.judge.run_record import (
     CUT_CAUSE,
     CUT_OFF,
     DISK_CONTROL,
+    FAULT_ROUND,
     TRIAL,
     UNCHECKED,
     AttemptState,
@@ -54,6 +55,8 @@ def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptRes
         record = replace(record, state=TRIAL, what=_trial_message(results), blocks_pass=False)
     if attempt.kind == DISK_CONTROL and record.state != CUT_OFF:
         record = replace(record, state=DISK_CONTROL)
+    if attempt.kind == FAULT_ROUND and record.state != CUT_OFF and not record.is_finding:
+        record = replace(record, state=FAULT_ROUND)
     return replace(result_with(attempt, record), checkers=results.checkers)
 
 

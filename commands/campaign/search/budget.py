@@ -43,7 +43,7 @@ class SearchBudget(NamedTuple):
         return self.end_s if number > 0 else self.first_end_s
 
     def with_time_for_a_control(self, now_s: float) -> SearchBudget:
-        """Return a budget in which a disk control that is due now has the time of a first run."""
+        """Return a budget in which a needed run that is due now has the time of a first run."""
         return self._replace(first_end_s=max(self.first_end_s, now_s + FIRST_RUN_S))
 
     @property

@@ -105,6 +105,7 @@ _OF_ALL_SEEDS = (
     "runs",
     "set_aside",
     "thin",
+    "traceback_runs",
     "everyday",
     "crash_states",
     "wall_s",
@@ -222,7 +223,8 @@ def _run_to_show(found: SearchResult, runner: AttemptRunner) -> RunFolder:
         if not attempt.scenario.simulated:
             run = run or example.run
         elif run:
-            if all(group.run != example.run for group in found.accepted):
+            named = [*(group.run for group in found.accepted), *found.tally.traceback_runs.values()]
+            if example.run not in named:
                 runner.remove(example.run)
         else:
             # The line above may have removed it, if a night has continued this search.
@@ -261,6 +263,8 @@ def _summary(
     )
     if found.valid is False or found.accepted:
         summary = summary.replace(violations=violations_of(tally.records))
+    if tally.traceback_runs:
+        summary = summary.replace(traceback_runs=tally.traceback_runs)
     if found.is_too_short:
         summary = summary.replace(is_too_short=True)
     if found.disk_control_s:

@@ -39,6 +39,7 @@ from reprise.commands.campaign.run.interrupts import is_interrupted
 from reprise.commands.campaign.run.process_note import FROM_OUTSIDE
 from reprise.commands.campaign.run.stages import CHECKERS
 from reprise.commands.campaign.run.worker_process import WorkerDied
+from reprise.commands.campaign.run.world_errors import DiskLost
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult, without_results
 from reprise.commands.campaign.search.budget import SearchBudget, besides_load_s, left_for_load_s
@@ -95,12 +96,13 @@ class _Pending:
 
 
 def _is_lost_to_machine(error: BaseException | None) -> bool:
-    """Return whether a call has met a full disk, or its worker was killed, as for lack of memory.
+    """Return whether a call has met a full disk, or its worker or the daemon of a disk was killed,
+    as for lack of memory.
 
     A worker that has crashed or exited by itself shows a bug, which a second try could hide.
     """
     is_killed = isinstance(error, WorkerDied) and error.exit_code in _KILLED
-    return is_killed or isinstance(error, DiskFull)
+    return is_killed or isinstance(error, DiskFull | DiskLost)
 
 
 def _waiting_among(tasks: Iterable[_Pending]) -> int:
@@ -151,6 +153,7 @@ class SearchLoop:
         # A seed that passes while the others are stopped counts too, and may need a further run.
         is_over = self._must_stop or self.interrupted or self._recorder.has_failure
         self._is_too_late = True
+        self._planner.end_seeds()
         if not (is_over or self._executor.is_remote) and self._plan_next():
             self._run_and_record()
         if self._is_simulated and self._runner.store:
@@ -365,7 +368,9 @@ class SearchLoop:
 
     def _try_again(self, seed: _Pending, end: CallEnd) -> None:
         """Let the same attempt begin once more. If that is lost too, it may be the reason."""
-        why = "the disk was full" if isinstance(end.error, DiskFull) else "its worker was killed"
+        reasons = {DiskFull: "the disk was full", DiskLost: "the daemon of a disk was killed"}
+        known = (words for kind, words in reasons.items() if isinstance(end.error, kind))
+        why = next(known, "its worker was killed")
         seed.results.append(without_results(seed.attempt, REPLACED, why))
         if end.note and (folder := end.note.folder()):
             self._runner.remove(str(folder.path))

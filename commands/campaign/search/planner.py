@@ -33,6 +33,7 @@ from reprise.commands.campaign.search.sources.checklist import (
 )
 from reprise.commands.campaign.search.sources.crash_states import CrashStates
 from reprise.commands.campaign.search.sources.disk_controls import DiskControls
+from reprise.commands.campaign.search.sources.fault_rounds import FaultRounds
 from reprise.commands.campaign.search.sources.planned_faults import PlannedFaults
 from reprise.commands.campaign.search.sources.random_seeds import RandomSeeds
 from reprise.commands.campaign.search.sources.seed_series import SeedSeries
@@ -88,10 +89,11 @@ class Planner:
             self.checklist.learn_events(record)
         series.recall(record for record in earlier if record.state == COUNTED)
         own: list[Source] = [only or self.states]
+        self._controls = DiskControls(series, earlier)
+        self._rounds = FaultRounds(series, earlier, seeds, budget_s, self.spent_s)
         if not (only or mode.only_states):
-            own = [RandomSeeds(series, earlier), PlannedFaults(series), self.states]
-        sources = [DiskControls(series, earlier), *own]
-        self._turns = SourceTurns(sources, repeatable=scenario.simulated)
+            own = [self._rounds, RandomSeeds(series, earlier), PlannedFaults(series), self.states]
+        self._turns = SourceTurns([self._controls, *own], repeatable=scenario.simulated)
 
     def _list_with(self, seen: SeenSites) -> Costs:
         costs = self.searching.everyday_faults(self.scenario, seen) if self.mode.profiles else {}
@@ -120,6 +122,15 @@ class Planner:
         self.checklist.learn_events(replace(trial.record, state=TRIAL))
         series = self._series
         return series.workload_turns.learn(trial.record.valid, trial.checkers, series.number)
+
+    def learn_from_round(self, result: AttemptResult) -> None:
+        """Take a fault round that has no finding."""
+        self._controls.learn(result)
+        self._rounds.learn(result)
+
+    def end_seeds(self) -> None:
+        """Note that only attempts follow which a pass needs."""
+        self._rounds.end_seeds()
 
     def learn_from_seed(self, result: AttemptResult) -> tuple[Cell, ...]:
         """Return the cells that no earlier seed has covered."""

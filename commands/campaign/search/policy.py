@@ -18,6 +18,7 @@ class Work(Enum):
     """What a source would do next. `SHARES` explains each."""
 
     CONTROL = auto()
+    FAULT_ROUND = auto()
     FAILED_SEED = auto()
     FAULTS_OF_AN_APPLICATION = auto()
     FAULTS_AT_EVENTS = auto()
@@ -46,6 +47,8 @@ AT_ONCE: Final = inf
 SHARES: Final = {
     # No search passes without its disk controls, and they are short.
     Work.CONTROL: AT_ONCE,
+    # Nor does one without each kind of fault.
+    Work.FAULT_ROUND: AT_ONCE,
     # The seed that has shown a known bug tells at once whether it is still there.
     Work.FAILED_SEED: AT_ONCE,
     # Most bugs of an application need one fault at the right place, and the list has them all.

@@ -1,8 +1,9 @@
 """Record the runs of a search, announce its failures, and decide which runs stay in the store.
 
 These stay: the first run of each cause, accepted or not, the first that breaks each guarantee,
-every run that was announced, one example of each group in `commands.campaign.search.accounts`, and
-a valid run to show. A seed in real time that did not pass stays too: it may never come again.
+every run that was announced, one example of each group in `commands.campaign.search.accounts`, one
+for each traceback that the program has survived, and a valid run to show. A seed in real time that
+did not pass stays too: it may never come again.
 Further failing crash states are held as `commands.campaign.search.spare_runs` says.
 """
 
@@ -17,6 +18,7 @@ from msgspec.structs import replace
 from reprise.commands.campaign.judge.run_record import (
     COUNTED,
     CRASH_STATE,
+    FAULT_ROUND,
     LATE,
     OF_RECORDINGS,
     TRIAL,
@@ -119,12 +121,14 @@ class SearchRecorder:
         record = result.record
         if record.state == COUNTED:
             record = replace(record, opened=self._planner.learn_from_seed(result))
+        elif record.state == FAULT_ROUND:
+            self._planner.learn_from_round(result)
         else:
             # A search that is resumed plans its seeds again, and they followed from these events.
             kept = record.facts.keys() & {EVENTS_SEEN} if result.attempt.is_trial else ()
             record = replace(record, facts={name: record.facts[name] for name in kept})
         unneeded = ""
-        if self._has_new_accepted(record):
+        if self._has_new_accepted(record) or self._has_new_traceback(record):
             record = replace(record, run=self._stored(result))
         elif not self._stays(record, has_stopped=has_stopped):
             is_spare = self._spare_runs.known().needs_spare(record)
@@ -173,6 +177,10 @@ class SearchRecorder:
         is_new = not kept.issuperset(record.accepted_causes)
         return is_new and record.state != LATE and len(kept) < CAUSES_KEPT_MAX
 
+    def _has_new_traceback(self, record: RunRecord) -> bool:
+        kept = self.tally.traceback_runs
+        return not kept.keys() >= record.tracebacks.keys() and len(kept) < CAUSES_KEPT_MAX
+
     def _stays(self, record: RunRecord, *, has_stopped: bool) -> bool:
         if record.state == COUNTED and not (self._is_simulated or record.is_masked):
             return True
@@ -201,8 +209,8 @@ class SearchRecorder:
         """Count `record`, and return the folder of the valid run whose place it takes, if any."""
         self.has_failure = self.has_failure or record.is_failure
         self._spare_runs.add(record)
-        must_stay = self._has_new_accepted(record)
-        if must_stay:
+        must_stay = self._has_new_accepted(record) or self._has_new_traceback(record)
+        if self._has_new_accepted(record):
             self._kept_accepted.update(record.accepted_causes)
         if record.state == COUNTED or record.is_finding:
             self._causes_like(record).update(record.causes)

@@ -10,6 +10,7 @@ from collections.abc import Set as AbstractSet
 from typing import Any, Protocol
 
 from reprise.cluster.systems.system import System
+from reprise.commands.campaign.judge.fault_kinds import NO_DEMAND, FaultDemand
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.seeds.recording_plan import RecordingPlan
 from reprise.commands.campaign.seeds.seed_plan import ListRank, SeedPosition
@@ -41,6 +42,14 @@ class Searching(Protocol):
         """Return the nemeses whose kinds of fault the seeds of a search draw; with `profiles` they
         draw their kind of run too.
         """
+
+    def fault_demand(self, scenario: Scenario) -> FaultDemand:
+        """Return the kinds of fault without which no search of `scenario` passes."""
+        return NO_DEMAND
+
+    def drawn_settings(self, scenario: Scenario) -> Collection[str]:
+        """Return the options that seeds draw, and that may change what a node stores."""
+        return ()
 
     def everyday_faults(self, scenario: Scenario, seen: SeenSites) -> Mapping[str, float]:
         """Return the list that a search works through once its runs have `seen` these crash sites,

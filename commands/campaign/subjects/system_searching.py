@@ -11,12 +11,14 @@ from collections.abc import Set as AbstractSet
 from typing import Any
 
 from reprise.cluster.systems.system import System
+from reprise.commands.campaign.judge.fault_kinds import FaultDemand
 from reprise.commands.campaign.project.systems import SystemLoader, with_options
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.seeds.recording_plan import RecordingPlan, plan_recordings
 from reprise.commands.campaign.seeds.seed_plan import (
     ListRank,
     SeedPosition,
+    draws_its_kind,
     list_rank,
     listed_faults,
     plan_seed,
@@ -37,6 +39,7 @@ from reprise.harness.errors import UserMistake, allowed_names
 from reprise.harness.history.joint import JOINABLE
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
+from reprise.nemesis.catalogue import nemeses_in
 from reprise.nemesis.episodes.planned_faults import SeenSites
 
 
@@ -64,6 +67,18 @@ class SystemSearching(Searching):
         if scenario.faults:
             return ()
         return faults_left_out(scenario, self.system(scenario), profiles=profiles)[0]
+
+    def fault_demand(self, scenario: Scenario) -> FaultDemand:
+        system = self.system(scenario)
+        drawn = self.kinds_of_fault(scenario, profiles=False)
+        # A group such as ``all`` has more than the system asks for.
+        asked = {*nemeses_in(system.faults), *scenario.nemesis}
+        is_default = tuple(system.faults) == System.faults and draws_its_kind(scenario)
+        return FaultDemand(tuple(kind for kind in drawn if kind in asked), is_default)
+
+    def drawn_settings(self, scenario: Scenario) -> Collection[str]:
+        names = (*self.system(scenario).draws, "value_bytes")
+        return [name for name in names if name not in scenario.options]
 
     def everyday_faults(self, scenario: Scenario, seen: SeenSites) -> Mapping[str, float]:
         return listed_faults(scenario, self.system(scenario), seen)

@@ -39,8 +39,9 @@ from reprise.harness.planned_fault_names import (
     target_name,
 )
 from reprise.harness.runner.client import Nemesis
-from reprise.harness.scenario import ALL_NEMESES, Drawn, Scenario, workloads_in
+from reprise.harness.scenario import ALL_NEMESES, FAULT_ROUND, Drawn, Scenario, workloads_in
 from reprise.nemesis.catalogue import fault_operations_of, nemeses_in
+from reprise.nemesis.disk import ERROR_KINDS
 from reprise.nemesis.episodes.first_power import services_hit
 from reprise.nemesis.episodes.listed_faults import FIRST_POWER_LOSS, fault_of
 from reprise.nemesis.episodes.planned_fault_order import ROLES
@@ -92,6 +93,9 @@ def system_faults(run: ResolvedRun, *ending: Nemesis) -> SystemFaults:
         "kinds": (*nemeses_in(system.faults), *names),
     }
     options = {"disk_paths": ("",), "disk_reboots": not scenario.nemesis, **scenario.options, **own}
+    if scenario.kind == FAULT_ROUND:
+        # It names the system's own faults, and must ask no more of it than its seeds do.
+        options |= {"disk_reboots": True, "disk_kinds": ERROR_KINDS}
     if EPISODES in names:
         options["scope"], names = episode_scope(run), [EPISODES]
     named = () if scenario.kind and EPISODES in names else scenario.nemesis

@@ -15,6 +15,7 @@ from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import capped, finding
 from reprise.harness.checkers.exits import ExitSigner, excused_exits, message_of
 from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.checkers.run.survived_errors import SURVIVED_TRACEBACKS, survived_tracebacks
 from reprise.harness.checkers.signature import error_and_location, signed_fields
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.log_gist import gist
@@ -30,7 +31,9 @@ class LoggedErrors:
     traits = Traits(promise="nodes", judges_part=True, scope="the run")
 
     def check(self, run: Run) -> Verdict:
-        """See `Checker`; facts ``logged_errors``, ``logged_errors_expected``."""
+        """See `Checker`; facts ``logged_errors``, ``logged_errors_expected``, and
+        `SURVIVED_TRACEBACKS` if there are any.
+        """
         lines = [*_with_crashes(run.trace)]
         unforced = [
             (event, signed_fields(event.error or event.line, crash, run.nodes))
@@ -38,7 +41,12 @@ class LoggedErrors:
             if event.node not in broken_at(run.trace, event.at_ns)
         ]
         found = [*self._findings(unforced, run)] if unforced else []
-        facts = {"logged_errors": len(found), "logged_errors_expected": len(lines) - len(found)}
+        facts: dict[str, Any] = {
+            "logged_errors": len(found),
+            "logged_errors_expected": len(lines) - len(found),
+        }
+        if survived := survived_tracebacks(run):
+            facts[SURVIVED_TRACEBACKS] = survived
         return Verdict(valid=not found, facts=facts, evidence=capped(found))
 
     def _findings(self, lines: Sequence[tuple[Logged, _Fields]], run: Run) -> Iterator[_Fields]:
@@ -78,7 +86,7 @@ def logged_message(event: Logged) -> str:
 def _with_crashes(trace: Sequence[Event]) -> Iterator[tuple[Logged, LoggedCrash | None]]:
     waiting: dict[_Process, LoggedCrash] = {}
     for event in trace:
-        if isinstance(event, Backtrace) and not (event.is_fatal or event.repeats):
+        if isinstance(event, Backtrace) and not (event.is_fatal or event.repeats or event.in_all):
             waiting[event.node, event.incarnation] = LoggedCrash(event.error, event.place)
         elif isinstance(event, Logged):
             yield event, waiting.pop((event.node, event.incarnation), None)

@@ -25,8 +25,9 @@ class NamedFaults:
     name = "named-faults"
     traits = Traits(promise="none")
 
-    def __init__(self, faults: Mapping[str, Collection[str]]) -> None:
-        self._faults = faults
+    def __init__(self, faults: Mapping[str, Collection[str]], *, only_counts: bool = False) -> None:
+        """It `only_counts` if a search has named them, and demands them of its runs together."""
+        self._faults, self._only_counts = faults, only_counts
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the fact ``named_faults`` counts the faults of each nemesis."""
@@ -64,6 +65,7 @@ class NamedFaults:
                 if not counts[name] and (why := _why_in_vain(name, run)):
                     what = f"the nemesis {shown[name]!r} was asked for and had no effect: {why}"
                     evidence.append(finding(self.name, "stimulus", what))
+        evidence = [] if self._only_counts else evidence
         return Verdict(
             valid="unknown" if evidence else True, facts={"named_faults": counts}, evidence=evidence
         )

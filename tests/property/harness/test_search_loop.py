@@ -74,7 +74,8 @@ class Run(NamedTuple):
                 {**about, "invariant": anomaly, "what": anomaly} for anomaly in self.anomalies
             ]
             valid, checkers["set"] = False, {"valid": False, "evidence": evidence}
-        facts = {"faults_struck": {"kill": 1}, DISTURBED: ["set"] if self.ends == "shared" else []}
+        fired = dict.fromkeys(("kill", "power", "pause", "cut"), 1)
+        facts = {"faults_struck": fired, DISTURBED: ["set"] if self.ends == "shared" else []}
         facts |= {NEEDS_CONTROL: 1} if self.needs_control else {}
         about = {"seed": scenario.seed, "fingerprint": self.ends if scenario.simulated else ""}
         return RunResult.from_json(

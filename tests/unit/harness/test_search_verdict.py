@@ -7,12 +7,14 @@ from msgspec.structs import replace
 
 from reprise.cluster.trace import Stopped
 from reprise.cluster.worlds.errors import SETUP_TIMED_OUT
+from reprise.commands.campaign.judge.fault_kinds import FaultDemand
 from reprise.commands.campaign.judge.goals import Goal, Goals
 from reprise.commands.campaign.judge.run_record import (
     COUNTED,
     CRASH_STATE,
     CUT_OFF,
     ERROR,
+    FAULT_ROUND,
     LATE,
     NOT_STARTED,
     RECORDING,
@@ -29,7 +31,7 @@ from reprise.commands.campaign.search.attempt_result import result_of, without_r
 from reprise.commands.campaign.search.reruns import can_confirm, second_try
 from reprise.harness.checkers.acceptance import MASKED
 from reprise.harness.checkers.run.cut_off import WAITED
-from reprise.harness.checkers.run.episode_facts import PLANNED_DONE
+from reprise.harness.checkers.run.episode_facts import PLANNED_DONE, PLANNED_IN_PART, UPGRADED
 from reprise.harness.checkers.run.shared_data import DISTURBED
 from reprise.harness.records.explanation import CrashStack
 from reprise.harness.run_result import RunResult
@@ -90,6 +92,49 @@ def test_a_pass_needs_what_was_demanded_of_some_seed(goals, enough):
     """Valid seeds are not enough."""
     assert judge(goals, [seed()], 1.0).valid == "unknown"
     assert judge(goals, [seed(), seed(facts=enough)], 1.0).valid is True
+
+
+def test_a_pass_needs_each_kind_of_fault_that_the_system_asks_for():
+    """A fault round may bring what the seeds lack, but only if it has passed."""
+    goals = Goals(needed_faults=FaultDemand(("kill", "pause", "upgrade")))
+    killed = seed(facts={"faults_struck": {"kill": 1}, "episodes": {UPGRADED: 1}})
+    paused = {"facts": {"faults_struck": {"pause": 1}}, "state": FAULT_ROUND}
+
+    short = judge(goals, [killed, seed("unknown", **paused)], 10.0)
+
+    assert (short.valid, short.is_too_short) == ("unknown", True)
+    assert short.reasons == [
+        "no run with these faults has passed: pause; search longer (--budget 3m)"
+    ]
+    assert judge(goals, [killed, seed(**paused)], 10.0).valid is True
+
+
+def test_a_fault_that_never_has_an_effect_is_missed_unless_it_is_only_a_default():
+    """More time is no remedy, so the reason says what is."""
+    seeds = [seed(facts={"faults_struck": {"kill": 1}, "faults_without_effect": {"cut": 2}})]
+    stated, default = (FaultDemand(("kill", "partition"), is_default) for is_default in (0, 1))
+
+    verdict = judge(Goals(needed_faults=stated), seeds, 1.0)
+
+    assert (verdict.valid, verdict.is_too_short) == ("unknown", False)
+    assert "leave them out of its `faults`" in verdict.reasons[0]
+    assert judge(Goals(needed_faults=default), seeds, 1.0).valid is True
+
+
+def test_a_disk_that_was_only_slow_has_not_failed():
+    """Its nemesis has fired all the same."""
+    facts = {"faults_struck": {"disk-slow": 1}, "named_faults": {"disk": 1}}
+
+    verdict = judge(Goals(needed_faults=FaultDemand(("disk",))), [seed(facts=facts)], 1.0)
+
+    assert verdict.valid == "unknown"
+
+
+def test_a_planned_fault_with_a_missed_round_is_not_covered():
+    """Another try of it in the same run may have had all rounds."""
+    facts = {PLANNED_DONE: {"a": 1, "b": 2, "c": 1}, PLANNED_IN_PART: {"a": 1, "b": 1}}
+
+    assert seed(facts=facts).covered == ("b", "c")
 
 
 NEVER_CALLED = {"shop_kinds_unanswered": {"buy": {"`buy` was never called; search longer": 1}}}

@@ -530,7 +530,7 @@ def test_an_entry_is_tried_only_if_the_record_of_faults_has_its_effect(fault, ha
     assert checklist.table() == {"a": {fault: state}}
 
 
-def test_a_fault_with_a_round_that_missed_is_tried_in_part_and_not_due_again():
+def test_a_fault_with_a_round_that_missed_is_tried_in_part_and_due_again():
     """A repeat in which each round strikes makes it tried."""
     entry, steps = f"a: kill {LOG}", ["await-crash 9", "await-crash 9"]
     checklist = checklist_of(entry)
@@ -540,8 +540,20 @@ def test_a_fault_with_a_round_that_missed_is_tried_in_part_and_not_due_again():
         checklist.learn(number, record_of(facts))
 
         assert checklist.table() == {"a": {f"kill {LOG}": state}}
-        assert checklist.tried_now() == [entry]
-        assert not checklist.for_next_search()
+        assert checklist.tried_now() == ([entry] if state == "tried" else [])
+        assert checklist.has_open_faults is (state == "in part")
+
+
+def test_a_fault_that_has_missed_a_round_twice_is_not_wanted_any_more():
+    """More time would not help, so it makes no pass thin."""
+    entry, steps = f"a: kill {LOG}", ["await-crash 9", "await-crash 9"]
+    checklist = checklist_of(entry)
+    for number in range(2):
+        checklist.hand_out(number, [entry])
+        checklist.learn(number, record_of(facts_of(entry, steps=steps, counts={"crash points": 1})))
+
+    assert checklist.table() == {"a": {f"kill {LOG}": "in part"}}
+    assert not checklist.wanted()
 
 
 def test_a_fault_that_has_missed_once_comes_again_and_one_in_a_run_without_verdict_too():

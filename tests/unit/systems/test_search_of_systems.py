@@ -17,6 +17,7 @@ from reprise.commands.campaign.search import job
 from reprise.commands.campaign.search.budget import besides_load_s, budget_from, left_for_load_s
 from reprise.commands.campaign.search.many_seeds import SearchState
 from reprise.commands.campaign.search.mode import SearchMode
+from reprise.commands.campaign.search.sources.fault_rounds import ROUNDS_MAX
 from reprise.commands.cli import main
 from reprise.commands.cli.output import cause_lines, print_summary
 from reprise.harness.checkers.acceptance import MASKED
@@ -184,25 +185,36 @@ def test_a_run_that_is_cut_off_is_harmless_unless_it_was_stuck_or_wrong(found, l
 
 def test_a_search_is_unknown_if_no_run_with_faults_has_ended(found: Any) -> None:
     """The healing with which every run ends is no fault."""
-    summary, _ = found(CALM, cut_off(), CALM)
+    summary, _ = found(CALM, cut_off(), CALM, *[CALM] * ROUNDS_MAX, seeds=3)
 
     assert summary.valid == "unknown"
     assert "no run with faults has ended" in summary.evidence[0]["what"]
 
 
-def test_a_search_that_lacks_a_kind_of_fault_is_thin(found: Any, capsys) -> None:
-    """It passes, and what more time would mend stands first."""
-    summary, _ = found({"valid": True, "facts": {"faults_struck": {"kill": 1, "cut": 1}}})
+def test_a_search_that_lacks_a_kind_of_fault_is_unknown(found: Any) -> None:
+    """Neither its seed nor its fault rounds have brought the others."""
+    lacking = {"valid": True, "facts": {"faults_struck": {"kill": 1, "cut": 1}}}
 
-    print_summary(summary)
+    summary, _ = found(*[lacking] * (1 + ROUNDS_MAX), seeds=1)
 
-    headline, lack, *_ = capsys.readouterr().out.splitlines()
-    assert headline.startswith("VALID but thin  ")
-    assert re.fullmatch(r"  tested: +no power loss or pause yet \(--budget \d+m should do\)", lack)
-    assert summary.never[: len(summary.never_yet)] == summary.never_yet
-    assert "no node lost its power" in summary.never_yet
-    assert not any("upgraded" in words for words in summary.never_yet)
+    assert (summary.valid, summary.is_too_short) == ("unknown", True)
+    assert re.fullmatch(
+        r"no run with these faults has passed: power, pause; search longer \(--budget \d+m\)",
+        summary.evidence[0]["what"],
+    )
     assert found(True)[0].thin == {}
+
+
+def test_a_fault_round_brings_what_the_seeds_lack(found: Any) -> None:
+    """What more time would mend stands first among the gaps of the pass."""
+    fired = [{"kill": 1, "cut": 1}, {"power": 1, "pause": 1}]
+    runs = [{"valid": True, "facts": {"faults_struck": kinds}} for kinds in fired]
+
+    summary, _ = found(*runs, seeds=1)
+
+    assert (summary.valid, summary.seeds, summary.thin) == (True, 1, {})
+    assert summary.never[: len(summary.never_yet)] == summary.never_yet
+    assert not any("upgraded" in words for words in summary.never_yet)
 
 
 @pytest.mark.parametrize("checker", ["harness", "disks"])

@@ -50,7 +50,7 @@ from reprise.nemesis.episodes.planned_faults import SeenSites
 TRIES_MAX: Final = 5
 """A planned fault that is never completed must not keep the search from all other faults."""
 MISSES_MAX: Final = 2
-"""Nor must one whose fault has no effect."""
+"""Nor must one whose fault has no effect, or misses one of its rounds."""
 EVENT_SEEDS_FOR_EACH_CORE: Final = 2
 """This is half of the runs that a search has at once."""
 _KNOWN_SHARE: Final = 2 / 3
@@ -118,6 +118,7 @@ class Checklist:
         # A planned fault that was tried and has no age counts as tried in the last night.
         done = self._earlier.get(PLANNED_DONE, ())
         tried = [fault for fault in done if _state(fault, self._earlier) == "tried"]
+        tried = [fault for fault in tried if not _lacks_a_round(fault, self._earlier)]
         self.earlier_ages = dict.fromkeys(tried, 1) | self._progress.pop(AGES, {})
         self._turns: dict[int, _Turn] = {}
         """The seeds whose results do not count yet, by their number."""
@@ -326,6 +327,7 @@ class Checklist:
             for planned, cost_s in self._planned_faults(progress).items()
             if _state(planned, progress) != "no effect"
             and _state(planned, self._earlier) != "nothing to strike"
+            and not (_lacks_a_round(planned, progress) and _is_settled(planned, progress))
         }
 
     def tried_now(self) -> list[str]:
@@ -333,7 +335,8 @@ class Checklist:
         progress = self._all_progress()
         done = progress.get(PLANNED_DONE, {})
         new = [fault for fault in done if done[fault] > _count(self._earlier, PLANNED_DONE, fault)]
-        return [fault for fault in new if _state(fault, progress) == "tried"]
+        tried = [fault for fault in new if _state(fault, progress) == "tried"]
+        return [fault for fault in tried if not _lacks_a_round(fault, progress)]
 
     def table(self) -> dict[str, dict[str, str]]:
         """Return how far each planned fault has come, see `Summary.everyday`."""
@@ -376,8 +379,8 @@ def _count(progress: ChecklistProgress, fact: str, planned: str) -> int:
 
 def _is_settled(planned: str, progress: ChecklistProgress) -> bool:
     """Return whether a planned fault is done, or more time would not bring its effect."""
-    misses = _count(progress, PLANNED_MISSED, planned)
-    return _count(progress, PLANNED_DONE, planned) > 0 or misses >= MISSES_MAX
+    done, in_part = (_count(progress, fact, planned) for fact in (PLANNED_DONE, PLANNED_IN_PART))
+    return done > in_part or _count(progress, PLANNED_MISSED, planned) + in_part >= MISSES_MAX
 
 
 def _lacks_a_round(planned: str, progress: ChecklistProgress) -> bool:

@@ -6,7 +6,8 @@ from __future__ import annotations
 
 from array import array
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
+from functools import cached_property
 from heapq import heappop, heappush
 from math import inf
 from typing import Any, Final
@@ -82,6 +83,14 @@ class SeedSeries:
         """Return the workloads in turn at the seed `number`. Its kind may leave out some."""
         planned = self._workloads.get(number) or self.workload_turns.workload(number)
         return planned or self.scenario.workload
+
+    def settings_of(self, seed: Scenario) -> dict[str, Any]:
+        """Return the settings of the system and the size of values that were drawn for `seed`."""
+        return {name: seed.options[name] for name in self._drawn_settings if name in seed.options}
+
+    @cached_property
+    def _drawn_settings(self) -> Collection[str]:
+        return self.searching.drawn_settings(self.scenario)
 
     def next_seed(self, due: Costs, left_s: float) -> Answer:
         """Return the next seed, with some of the planned faults that are `due`, or the trial that
