@@ -17,6 +17,7 @@ from reprise.harness.check.run_checker import LinearizableObject
 from reprise.harness.checkers.checker import Checker
 from reprise.harness.checkers.objects.last_values import LastValues
 from reprise.harness.checkers.objects.revisions import Revisions
+from reprise.harness.checkers.objects.unanswered_repeats import UnansweredRepeats
 from reprise.harness.checkers.run.answer_counts import AnswerCounts, WorksAgain
 from reprise.harness.checkers.run.assertions import Assertions
 from reprise.harness.checkers.run.availability import Availability
@@ -320,6 +321,7 @@ def _with_ending(
     only_reads = ending(any_data, known, threads, read_limits, reads_keys=reads_keys)
     if workload.name == "repeat":
         last_reads = phases(last_reads, repeats_and_reads(known, threads, read_limits))
+        checkers.append(UnansweredRepeats(limit_ns))
     # In a joint run, its steps must not wait for the threads of the other workloads.
     own_threads = range(clients.first, max(threads.stop, clients.first + clients.threads))
     ended = replace(
