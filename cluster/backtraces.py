@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 from reprise.cluster import frames
 from reprise.cluster.frames import BacktraceFrame, function_to_blame
 from reprise.cluster.log_record import plain_text, read_record
+from reprise.cluster.masking.active_masks import cut_to
 
 TRACEBACK: Final = "Traceback (most recent call last):"
 CAUGHT_AT_TOP: Final = "Caught: "
@@ -221,7 +222,8 @@ def _is_told(row: str, line: str) -> bool:
 
 
 def _rows(output: str) -> list[str]:
-    return [_MARGIN.sub("", plain_text(row[:_LINE_MAX]).rstrip()) for row in output.split("\n")]
+    rows = (cut_to(row, _LINE_MAX) for row in output.split("\n"))
+    return [_MARGIN.sub("", plain_text(row).rstrip()) for row in rows]
 
 
 def _reports(rows: Sequence[str]) -> list[_Report]:

@@ -211,7 +211,7 @@ class NodeSlot:
     def log_lines(self, since: int) -> tuple[list[str], int]:
         """Return the newest whole lines of the log after the byte `since`, and where they end."""
         text, end = self._log_text(since)
-        return masked(text).splitlines(), end
+        return text.splitlines(), end
 
     def find_log_line(self, since: int, pattern: str) -> tuple[str, int]:
         """Return the first of those lines that matches `pattern`, and where they all end.
@@ -220,9 +220,9 @@ class NodeSlot:
         """
         text, end = self._log_text(since)
         shown = masked(text)
-        lines = shown.splitlines() + (text.splitlines() if text != shown else [])
+        lines = text.splitlines() + (shown.splitlines() if text != shown else [])
         found = (line for line in lines if re.search(pattern, line[:_SEARCHED_CHARACTERS]))
-        return masked(next(found, "")), end
+        return next(found, ""), end
 
     def repeated_backtraces(self) -> Iterator[Backtrace]:
         """Yield the most frequent backtrace at the end of the log that tells of no outage."""
@@ -233,8 +233,8 @@ class NodeSlot:
                     at_ns=self.incarnations[-1].ended_ns,
                     node=self.name,
                     incarnation=len(self.incarnations),
-                    error=masked(crash.error),
-                    place=masked(crash.place),
+                    error=crash.error,
+                    place=crash.place,
                     is_fatal=False,
                     repeats=repeats,
                 )

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from reprise.cluster.error_line import is_error, signed_message
+from reprise.cluster.masking.active_masks import masked
 
 AFTERWARDS: Final = "afterwards"
 """The field of a failed comparison that says what was seen next, with writes still held:
@@ -39,7 +40,7 @@ def complaints(logs: Mapping[str, Sequence[str]]) -> dict[str, list[Any]]:
     for node, lines in signed.items():
         count, last = counts[node], dict(lines[-_LAST_LINES:])
         ranked = [
-            (kind in last, is_error(line), count[kind], line.strip()[-_LINE_MAX:])
+            (kind in last, is_error(line), count[kind], masked(line).strip()[-_LINE_MAX:])
             for kind, line in dict(lines).items()
             if not all(2 * other[kind] > count[kind] for other in counts.values())
             and (is_error(line) or (kind in last and count[kind] >= _REPEATS_MIN))

@@ -96,13 +96,15 @@ def test_one_of_many_secrets_is_found_at_any_offset(length):
         assert mask.text("." * offset + secret) == "." * offset + "***"
 
 
-@pytest.mark.parametrize("pattern", ["joined ring-0", r"joined \*"])
-def test_an_episode_finds_a_line_with_and_without_its_stars(tmp_path, pattern):
-    """The line that it records is masked."""
+@pytest.mark.parametrize(
+    ("pattern", "line"), [("joined ring-0", "joined ring-0-a"), (r"joined \*", "joined ***")]
+)
+def test_an_episode_finds_a_line_with_and_without_its_stars(tmp_path, pattern, line):
+    """A user's pattern gets the real line, which the checker of a refusal matches again."""
     slot = SimpleNamespace(_log_text=lambda _: ("up\njoined ring-0-a", 19))
 
     with masking(tmp_path, Secrets(values=("ring-0-a",)), ()):
-        assert NodeSlot.find_log_line(slot, 0, pattern) == ("joined ***", 19)
+        assert NodeSlot.find_log_line(slot, 0, pattern) == (line, 19)
 
 
 def test_files_of_variables_count_up_to_the_root_of_the_repository(tmp_path, monkeypatch):
