@@ -14,7 +14,6 @@ from typing import Final
 import msgspec
 
 from reprise.cluster.colours import without_colours
-from reprise.cluster.decoding import prepared
 from reprise.cluster.raft_events import KINDS, NodeStarted, RaftEvent, UnreadLine
 from reprise.cluster.raft_intent import closest_kind, may_matter, resembles_event
 from reprise.cluster.raft_maps import LogMap
@@ -39,7 +38,7 @@ _LAST_WORD: Final = re.compile(r"""[^\s"']*$""")
 _SHOWN_MAX: Final = 300
 _MAPPED_MAX: Final = 4096
 """A map sees so much of a line, because its patterns may be slow on long ones."""
-_decode: Final = msgspec.json.Decoder(prepared(RaftEvent)).decode
+_decode: Final = msgspec.json.Decoder(RaftEvent).decode
 
 Found = RaftEvent | UnreadLine
 

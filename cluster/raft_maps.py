@@ -13,7 +13,6 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.raft_events import KINDS, RaftEvent
 from reprise.cluster.raft_values import event_from
 
@@ -159,7 +158,7 @@ def _check_constants(pattern: _Pattern) -> None:
     for field in msgspec.structs.fields(KINDS[pattern.kind]) if pattern.kind in KINDS else ():
         if field.name in pattern.constants:
             try:
-                msgspec.convert(pattern.constants[field.name], prepared(field.type), strict=False)
+                msgspec.convert(pattern.constants[field.name], field.type, strict=False)
             except msgspec.ValidationError as error:
                 raise ValueError(f"{pattern.kind}: {field.name} is wrong: {error}") from None
 

@@ -8,7 +8,6 @@ from typing import Any, Final, get_args
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.raft_events import KINDS, RaftEvent
 from reprise.cluster.raft_records import QUOTED, unquoted
 
@@ -35,7 +34,7 @@ def event_from(kind: str, fields: Mapping[str, Any]) -> RaftEvent:
             value = _value_of(name, fields[name], may_be_nothing=name in _MAY_BE_NOTHING[kind])
             if value is not None or name not in _WITH_DEFAULT:
                 values[name] = value
-    return msgspec.convert(values, prepared(KINDS[kind]), strict=False)
+    return msgspec.convert(values, KINDS[kind], strict=False)
 
 
 def _value_of(name: str, value: object, *, may_be_nothing: bool) -> object:

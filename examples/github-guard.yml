@@ -19,11 +19,11 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # a failure is tested on the base too
           persist-credentials: false
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.12"
       # Entries with a `system` need its program, FUSE and user namespaces, which Ubuntu restricts.
@@ -55,7 +55,7 @@ jobs:
       - name: Pack the runs
         if: always() && steps.summary.outcome == 'success'
         run: tar --sparse --ignore-failed-read -czf guard.tar.gz store/guards
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: always() && steps.summary.outcome == 'success'
         with:
           name: guard-${{ github.run_number }}-${{ github.run_attempt }}

@@ -24,10 +24,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # a night bisects the commits since the last one
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.12"
       # Entries with a `system` need its program, FUSE and user namespaces, which Ubuntu restricts.
@@ -98,7 +98,7 @@ jobs:
       - name: Pack the store
         if: always() && steps.memory.outcome == 'success'
         run: tar --sparse --ignore-failed-read -czf store.tar.gz store
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: always() && steps.memory.outcome == 'success'
         with:
           name: night-${{ github.run_number }}-${{ github.run_attempt }}

@@ -11,8 +11,8 @@ jobs:
   chaos:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v6
-      - uses: actions/setup-python@v6
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.12"
       # A system needs its program, FUSE and user namespaces, which Ubuntu restricts.
@@ -27,7 +27,7 @@ jobs:
       # An artifact refuses some names, and loses modes and links. An archive keeps them.
       - run: tar --sparse --ignore-failed-read -czf store.tar.gz store
         if: failure()
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: runs

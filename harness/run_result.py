@@ -12,7 +12,6 @@ from typing import Any, Final, NamedTuple, Self
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.checkers.acceptance import MASKED, Sighting
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.checkers.checker_result import CheckerResult
@@ -240,7 +239,7 @@ class RunResult(msgspec.Struct, frozen=True, kw_only=True):
         Raises msgspec.ValidationError if a field has the wrong type.
         """
         given = {name: value for name, value in fields.items() if value is not None}
-        return msgspec.convert(given, prepared(cls))
+        return msgspec.convert(given, cls)
 
     def as_json(self) -> dict[str, Any]:
         """Return the object that is stored and printed. A field that has its default is left out,

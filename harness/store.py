@@ -33,7 +33,6 @@ from typing import Any, BinaryIO, Literal
 import msgspec
 
 from reprise.cluster.atomic_files import sync_tree, write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Event
 from reprise.cluster.worlds.file_tree import entries_below, is_folder
 from reprise.cluster.worlds.linux.portable_files import make_portable
@@ -60,7 +59,7 @@ _DISKS = ("data", "disk", "kept")
 _CLASSES = ((stat.S_IRWXG, stat.S_IRGRP, stat.S_IXGRP), (stat.S_IRWXO, stat.S_IROTH, stat.S_IXOTH))
 """For group and for others: all their rights, that to read a file, and that to enter a folder."""
 
-_trace_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(prepared(Event))
+_trace_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)
 _lines: msgspec.json.Decoder[list[Any]] = msgspec.json.Decoder(list[Any])
 
 
@@ -152,7 +151,7 @@ class RunFolder:
         except msgspec.MsgspecError as error:
             try:
                 return [
-                    msgspec.convert(migrated_event(line), prepared(Event))
+                    msgspec.convert(migrated_event(line), Event)
                     for line in _lines.decode_lines(content)
                 ]
             except msgspec.MsgspecError:
@@ -199,7 +198,7 @@ class RunFolder:
         try:
             found = msgspec.json.decode(self.results.read_bytes(), type=dict[str, Any])
             found = in_todays_form(found, self.path, migrated_results)
-            msgspec.convert(found, prepared(_WithVerdict))
+            msgspec.convert(found, _WithVerdict)
         except FileNotFoundError:
             raise NotARunFolder(
                 f"{self.path}: the run has no results.json: "
@@ -409,9 +408,7 @@ def open_run(path: Path) -> RunFolder:
 def refuse_newer_folder(folder: Path) -> None:
     """Raise NewerFormat if a newer release has stored `folder`; its results have the number."""
     with suppress(OSError, msgspec.MsgspecError):  # their reader says what is wrong with them
-        numbers = msgspec.json.decode(
-            (folder / "results.json").read_bytes(), type=prepared(_Formats)
-        )
+        numbers = msgspec.json.decode((folder / "results.json").read_bytes(), type=_Formats)
         refuse_newer(msgspec.structs.asdict(numbers), folder)
 
 

@@ -10,7 +10,6 @@ from typing import Annotated, Any, Final, Literal, TypeVar, Union, get_args, get
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.errors import UserMistake, allowed_names
 from reprise.harness.history.shown import brief
 
@@ -36,7 +35,7 @@ class WrongValue(UserMistake, ValueError):
 def converted(value: object, kind: type[_Value], key: str = "") -> _Value:
     """Return `value`, which was written under `key`, as a `kind`. Raises WrongValue."""
     try:
-        return msgspec.convert(value, prepared(kind))
+        return msgspec.convert(value, kind)
     except msgspec.ValidationError as error:
         problem = str(error)
     _check_parts(value, [*_forms(kind)], key)

@@ -4,7 +4,7 @@ The module imports nothing, so that reading the version costs nothing. pyproject
 one (tests/test_tidy.py).
 """
 
-VERSION = "0.3.0"
+VERSION = "0.4.0"
 
 FORMAT = 2
 """The format of all that is stored. Raise it when a stored file changes in a way that a default

@@ -15,7 +15,6 @@ from typing import Any, ClassVar, cast
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.node_names import is_majority
 from reprise.cluster.worlds.world import DiskCrash, DiskCrashes, DiskOperation, World
 from reprise.harness.generator import SECOND_NS, Context, Generatorish
@@ -76,9 +75,7 @@ class DiskCrashNemesis(ListedNemesis):
         if self._stays_down:
             return operation.completed("info", {**value, "nodes": []})
         fields = DiskCrash.__struct_fields__
-        crash = msgspec.convert(
-            {k: v for k, v in value.items() if k in fields}, prepared(DiskCrash)
-        )
+        crash = msgspec.convert({k: v for k, v in value.items() if k in fields}, DiskCrash)
         targets = [node for node in await targets_of(world, value) if world.running(node)]
         disks = cast("DiskCrashes", world)
         for node in targets:

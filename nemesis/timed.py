@@ -20,7 +20,6 @@ from typing import Any, ClassVar, cast
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.world import FaultMoment, MomentAction, MomentName, Moments, World
 from reprise.harness.generator import SECOND_NS, Context, Generatorish
 from reprise.harness.history.operation import Operation
@@ -69,7 +68,7 @@ class TimedNemesis(ListedNemesis):
         """
         value = operation.value
         fault = msgspec.convert(
-            {k: v for k, v in value.items() if k in _Timed.__struct_fields__}, prepared(_Timed)
+            {k: v for k, v in value.items() if k in _Timed.__struct_fields__}, _Timed
         )
         targets = waiting = await targets_of(world, value)
         if fault.election:

@@ -10,7 +10,6 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.checkers.run.circumstances import compared, elements_of, steps_of_loss
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.reports.finding_context import FindingContext
@@ -135,7 +134,7 @@ def _named(name: Any, history: Sequence[Operation]) -> NamedOperation | None:
 def _described(name: Mapping[str, Any], history: Sequence[Operation]) -> NamedOperation:
     times = (name.get("completed_ns"), name.get("time_ns"), name.get("invoked_ns"), 0)
     time_ns = next(time for time in times if time is not None and time >= 0)
-    ended = msgspec.convert({**name, "time_ns": time_ns}, prepared(Operation))
+    ended = msgspec.convert({**name, "time_ns": time_ns}, Operation)
     position = name.get("invoked_index")
     if (
         isinstance(position, int)

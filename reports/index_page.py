@@ -15,7 +15,6 @@ from typing import Any, Literal
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.checkers.checker import verdict_word
 from reprise.harness.checkers.finding_order import finding_kinds, summary
 from reprise.harness.errors import UserMistake
@@ -331,7 +330,7 @@ def _night(store: Store, path: Path) -> IndexRow:
     """Return the row of a nightly run; its verdict is that of its worst entry."""
     refuse_newer_folder(path.parent)
     try:
-        results = msgspec.json.decode(path.read_bytes(), type=prepared(_NightResults))
+        results = msgspec.json.decode(path.read_bytes(), type=_NightResults)
     except (OSError, msgspec.MsgspecError):
         results = _NightResults()
     counts = results.counts
@@ -364,7 +363,7 @@ def _commits(stored: Iterable[object]) -> tuple[Commit, ...]:
 def _read_check(path: Path) -> _CheckResults | None:
     """Return the results of a check; None if they are damaged."""
     try:
-        return msgspec.convert(read_check_or_exploration(path.parent), prepared(_CheckResults))
+        return msgspec.convert(read_check_or_exploration(path.parent), _CheckResults)
     except (NotARunFolder, msgspec.ValidationError):
         return None
 

@@ -7,7 +7,6 @@ results.json and damaged files raise `harness.store.NotARunFolder`.
 import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Reported
 from reprise.cluster.worlds.activity import ACTIVITY, Activity
 from reprise.harness.records.coverage_files import coverage_file
@@ -48,9 +47,7 @@ def _logs(folder: RunFolder, with_events: set[str]) -> list[NodeLog]:
 def _activity(folder: RunFolder) -> Activity | None:
     """Return None if the run has none, or a damaged one: the rest of the page does not need it."""
     try:
-        return msgspec.msgpack.decode(
-            (folder.path / ACTIVITY).read_bytes(), type=prepared(Activity)
-        )
+        return msgspec.msgpack.decode((folder.path / ACTIVITY).read_bytes(), type=Activity)
     except (OSError, msgspec.DecodeError):
         return None
 

@@ -11,7 +11,6 @@ import msgspec
 from msgspec.structs import replace
 
 from reprise.cluster.backtraces import announces_uncaught
-from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.log_times import LOG, TIMES, LogTimes
 from reprise.cluster.worlds.system.log_search import BLOCK_BYTES, undecorated
 from reprise.reports.log_without_events import LogWithoutEvents
@@ -145,7 +144,7 @@ class NodeLog:
 def _read_times(path: Path, size: int) -> LogTimes | None:
     """Return the times of a log of this `size`; None if they are missing, damaged or outdated."""
     try:
-        times = msgspec.json.decode(path.read_bytes(), type=prepared(LogTimes))
+        times = msgspec.json.decode(path.read_bytes(), type=LogTimes)
     except (OSError, msgspec.DecodeError):
         return None
     in_order = all(column == sorted(column) for column in (times.offsets, times.times_ns))

@@ -9,7 +9,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.records.explanation import read_explanation
 from reprise.harness.records.shrunk import ABOUT_FILE, SHRUNK, Shrunk
 from reprise.harness.store import RunFolder
@@ -34,6 +33,6 @@ def short_stories(run: RunFolder) -> Iterator[ShortStory]:
 def _is_as_large(folder: Path) -> bool:
     """Return whether shrinking has removed nothing, as when its budget was too short."""
     with suppress(OSError, msgspec.MsgspecError):
-        shrunk = msgspec.json.decode((folder / ABOUT_FILE).read_bytes(), type=prepared(Shrunk))
+        shrunk = msgspec.json.decode((folder / ABOUT_FILE).read_bytes(), type=Shrunk)
         return shrunk.before == shrunk.after and not shrunk.complete
     return False

@@ -41,7 +41,6 @@ EDGES = {
     ),
     "cluster/atomic_files.py": "real files",
     "cluster/command_name.py": "how a person called the program",
-    "cluster/decoding.py": "a lock, which decides nothing",
     "cluster/masking/variables.py": "a path that exists is no secret",
     "cluster/reference/query_cli.py": "a question from a shell to a running cluster",
     "cluster/reference/node/start_rotation.py": "an administrator inside a real process",

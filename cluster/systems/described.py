@@ -25,7 +25,6 @@ from typing import Annotated, Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.node_names import OWN
 from reprise.cluster.systems import maelstrom
 from reprise.cluster.systems.attributes import (
@@ -241,7 +240,7 @@ def described(text: str, path: Path, *, convert: _Convert = msgspec.convert) -> 
     tables = tomllib.loads(text)
     if isinstance(keys := tables.get("system"), dict):
         check_values({key: keys[key] for key in keys if key in Description.__struct_fields__})
-    file: _File = convert(tables, prepared(_File))
+    file: _File = convert(tables, _File)
     found, here = file.system, path.absolute().parent
     if bool(found.client) == bool(found.protocol):
         raise ValueError("[system] needs a protocol or a client, and not both")
@@ -324,7 +323,7 @@ def _service_description(keys: Any, convert: _Convert) -> ServiceDescription:
         if unknown := [key for key in keys if key not in known]:
             raise ValueError(f"it has no key {unknown[0]!r}; allowed: {', '.join(known)}")
         check_values(keys)
-    found: ServiceDescription = convert(keys, prepared(ServiceDescription))
+    found: ServiceDescription = convert(keys, ServiceDescription)
     if found.client and found.protocol:
         raise ValueError("it may have a protocol or a client, but not both")
     return found

@@ -15,7 +15,6 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.masking.active_masks import masked
 
 _SHOWN_MAX = 200
@@ -87,7 +86,7 @@ def check_result(client: object, method: str, arguments: Sequence[Any], result: 
     if not (_is_shipped(client, method) and _is_shipped(client, writer)):
         return
     try:
-        msgspec.convert(result, prepared(kind))
+        msgspec.convert(result, kind)
     except (msgspec.ValidationError, UnicodeError) as error:
         raise BadReply(result, str(error).replace("`", "")) from None
     if method == "txn" and not _answers(result, arguments[0]):

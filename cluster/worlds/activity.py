@@ -13,8 +13,6 @@ from collections.abc import Iterator
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
-
 ACTIVITY = "activity.msgpack"
 DATA_BYTES = 240
 """How much of the beginning of a message or a write is kept."""
@@ -54,7 +52,7 @@ class DiskCall(msgspec.Struct, array_like=True, tag="d", gc=False):
 
 ActivityRecord = MessageRecord | DiskCall
 _records: msgspec.msgpack.Decoder[list[ActivityRecord]] = msgspec.msgpack.Decoder(
-    prepared(list[ActivityRecord])
+    list[ActivityRecord]
 )
 
 

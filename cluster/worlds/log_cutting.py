@@ -9,7 +9,6 @@ from pathlib import Path
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.file_tree import files_below
 from reprise.cluster.worlds.log_times import LOG, TIMES, LogTimes
 
@@ -48,7 +47,7 @@ def _cut(log: Path) -> None:
         file.truncate()
     times = log.with_name(TIMES)
     if log.name == LOG and times.exists():
-        whole = msgspec.json.decode(times.read_bytes(), type=prepared(LogTimes))
+        whole = msgspec.json.decode(times.read_bytes(), type=LogTimes)
         times.write_bytes(msgspec.json.encode(times_without(whole, start, end, len(mark))))
 
 

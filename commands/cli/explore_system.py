@@ -13,7 +13,6 @@ from typing import Any, get_args
 import msgspec
 
 from reprise.cluster.command_name import CALLED
-from reprise.cluster.decoding import prepared
 from reprise.cluster.systems.client_methods import methods_of
 from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.cluster.systems.services import services_of
@@ -250,9 +249,7 @@ def _crash(at: str, *, power: bool) -> DiskCrash:
     kinds = get_args(DiskOperation)
     if kind not in kinds or not number.isdecimal() or int(number) == 0:
         raise UserMistake(f"--at {at}: write one of {', '.join(kinds)} and its number: fsync:3")
-    return msgspec.convert(
-        {"operation": kind, "number": int(number), "power": power}, prepared(DiskCrash)
-    )
+    return msgspec.convert({"operation": kind, "number": int(number), "power": power}, DiskCrash)
 
 
 def _counting(bar: ProgressReporter) -> Callable[[int, int, int], None]:

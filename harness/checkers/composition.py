@@ -11,7 +11,6 @@ from typing import Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.checkers.checker import Checker, Run, Verdict, check_safely
 from reprise.harness.checkers.traits import DEFAULT_TRAITS, Traits, traits_of
 from reprise.harness.checkers.user_verdicts import validated
@@ -93,7 +92,7 @@ def _declared_traits(checker: Checker) -> Traits:
     if is_user_defined(checker) and any(traits is traits_of(base) for base in bases):
         return msgspec.structs.replace(DEFAULT_TRAITS, presumes=traits.presumes)
     try:
-        return msgspec.convert(msgspec.structs.asdict(traits), prepared(Traits))
+        return msgspec.convert(msgspec.structs.asdict(traits), Traits)
     except msgspec.ValidationError as error:
         raise UserMistake(
             f"the traits of the checker {checker.name!r}: {error}; see docs/python.md"

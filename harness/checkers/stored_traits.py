@@ -11,7 +11,6 @@ from typing import Any, Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.traits import DEFAULT_TRAITS, Traits
 
@@ -26,7 +25,7 @@ def stored_traits(name: str, result: CheckerResult) -> Traits:
     """Return the traits of the checker that has this `name` and `result` in ``results.json``."""
     if result.traits:
         with suppress(msgspec.ValidationError):
-            return msgspec.convert(result.traits, prepared(Traits))
+            return msgspec.convert(result.traits, Traits)
     return _OF_OWN_VERDICTS.get(name, DEFAULT_TRAITS)
 
 

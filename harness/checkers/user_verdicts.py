@@ -12,7 +12,6 @@ from typing import Any, Final, TypedDict
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.error_line import signed_message, without_particulars
 from reprise.harness.checkers.checker import Verdict
 from reprise.harness.checkers.finding import Finding
@@ -80,10 +79,10 @@ def _finding(given: Any, checker: str, nodes: Collection[str]) -> Finding:
 
 def _fits(name: str, value: Any) -> bool:
     try:
-        msgspec.convert(value, prepared(_TYPES.get(name, Any)))
+        msgspec.convert(value, _TYPES.get(name, Any))
         for item in value if name == "operations" else ():
             if isinstance(item, dict):
-                msgspec.convert({"f": "", **item}, prepared(Operation))
+                msgspec.convert({"f": "", **item}, Operation)
     except msgspec.ValidationError:
         return False
     return True

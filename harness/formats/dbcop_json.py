@@ -16,7 +16,6 @@ from typing import Any, Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.formats.sessions import SESSIONS_MAX, failed_transaction, transaction
 from reprise.harness.formats.source import LINE_BYTES_MAX, UNREADABLE, HistorySource, reason_of
 from reprise.harness.history.operation import Operation
@@ -38,8 +37,8 @@ class _File(msgspec.Struct):
     data: list[list[_Transaction]]
 
 
-_sessions_decoder = msgspec.json.Decoder(prepared(list[list[_Transaction]]))
-_file_decoder = msgspec.json.Decoder(prepared(_File))
+_sessions_decoder = msgspec.json.Decoder(list[list[_Transaction]])
+_file_decoder = msgspec.json.Decoder(_File)
 
 
 def read(source: HistorySource, content: bytes) -> Iterator[Operation]:

@@ -15,7 +15,6 @@ from typing import Any, Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.formats.jepsen_edn import with_results
 from reprise.harness.formats.missing_processes import UNNAMED, add_processes, named_client
 from reprise.harness.formats.source import LINE_BYTES_MAX, UNREADABLE, HistorySource, reason_of
@@ -38,7 +37,7 @@ class _Entry(msgspec.Struct, gc=False):
 
 
 _array_decoder = msgspec.json.Decoder(list[msgspec.Raw])
-_entry_decoder = msgspec.json.Decoder(prepared(_Entry))
+_entry_decoder = msgspec.json.Decoder(_Entry)
 
 
 def read(source: HistorySource) -> Iterator[Operation]:

@@ -12,7 +12,6 @@ from typing import Any, BinaryIO, Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.formats.line_shape import (
     ERROR,
     INDEX,
@@ -62,9 +61,9 @@ class _AnsweredLine(_Line):
     node: str = ""
 
 
-_decoder = msgspec.json.Decoder(prepared(Operation))
-_line_decoder = msgspec.json.Decoder(prepared(_Line))
-_answered_decoder = msgspec.json.Decoder(prepared(_AnsweredLine))
+_decoder = msgspec.json.Decoder(Operation)
+_line_decoder = msgspec.json.Decoder(_Line)
+_answered_decoder = msgspec.json.Decoder(_AnsweredLine)
 _any_decoder: msgspec.json.Decoder[Any] = msgspec.json.Decoder()
 _encoder = msgspec.json.Encoder(enc_hook=plain)
 

@@ -27,7 +27,6 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.formats.source import UNREADABLE, HistorySource, reason_of
 from reprise.harness.formats.unpacking import open_decoded
 from reprise.harness.history.operation import Kind, Operation
@@ -66,7 +65,7 @@ class _Unsupported(Exception):
     """An operation that is of neither supported kind."""
 
 
-_decoder = msgspec.json.Decoder(prepared(list[_Entry]))
+_decoder = msgspec.json.Decoder(list[_Entry])
 
 
 def clients_of(folder: Path) -> list[Path]:

@@ -19,7 +19,6 @@ from typing import BinaryIO
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.masking.records import masked_record
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.operation import Operation
@@ -144,7 +143,7 @@ def load_history(path: Path) -> History:
 
 
 _encoder = msgspec.json.Encoder()
-_decoder = msgspec.json.Decoder(prepared(Operation))
+_decoder = msgspec.json.Decoder(Operation)
 
 
 def _encode_lines(operations: list[Operation]) -> bytes:

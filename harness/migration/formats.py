@@ -5,7 +5,6 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.errors import UserMistake
 from reprise.harness.version import FORMAT, VERSION
 
@@ -58,6 +57,6 @@ def decode_stored(
     content: bytes, kind: type[Decoded], source: object, migrate: Callable[[Json], Json]
 ) -> Decoded:
     """Decode a JSON file of any format as `kind`. Raise NewerFormat and msgspec.MsgspecError."""
-    stored = in_todays_form(msgspec.json.decode(content, type=prepared(Json)), source, migrate)
-    decoded: Decoded = msgspec.convert(stored, prepared(kind), str_keys=True)
+    stored = in_todays_form(msgspec.json.decode(content, type=Json), source, migrate)
+    decoded: Decoded = msgspec.convert(stored, kind, str_keys=True)
     return decoded

@@ -12,7 +12,6 @@ from typing import Final, Literal
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.run_result import RunResult, Summary
 
 Loss = Literal["kill", "power loss", "partial loss"]
@@ -91,9 +90,9 @@ class StateCounts(msgspec.Struct, kw_only=True):
 def crash_of(results: RunResult) -> ClusterCrash | None:
     """Return the crash from which a run has begun, if it is a crash state."""
     stored = results.crash_state
-    return msgspec.convert(stored, prepared(ClusterCrash)) if stored else None
+    return msgspec.convert(stored, ClusterCrash) if stored else None
 
 
 def counts_of(search: Summary) -> StateCounts:
     """Return the counts of a search, which are zero if it has no crash states."""
-    return msgspec.convert(search.crash_states, prepared(StateCounts))
+    return msgspec.convert(search.crash_states, StateCounts)

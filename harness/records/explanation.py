@@ -14,7 +14,6 @@ from typing import Final
 import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.harness.records.changes import CodeChanges, Hunk
 
 EXPLANATION_FILE: Final = "explanation.json"
@@ -95,9 +94,7 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
 def read_explanation(run: Path) -> Explanation:
     """Return the explanation of a run, which is empty if no later run has added one."""
     try:
-        return msgspec.json.decode(
-            (run / EXPLANATION_FILE).read_bytes(), type=prepared(Explanation)
-        )
+        return msgspec.json.decode((run / EXPLANATION_FILE).read_bytes(), type=Explanation)
     except (OSError, msgspec.DecodeError):  # a report can do without it
         return Explanation()
 

@@ -14,7 +14,6 @@ from typing import Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.checkers.checker import UNKNOWN, Valid, merge_valid
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.finding_order import summary as summary_of
@@ -105,6 +104,6 @@ def store_job(store: Store, summaries: Sequence[Summary], labels: Sequence[str])
 def stored_job(results: RunResult) -> Job | None:
     """Return the job that a run with these results was part of, if any."""
     try:
-        return msgspec.convert(results.job, prepared(Job))
+        return msgspec.convert(results.job, Job)
     except msgspec.ValidationError:
         return None

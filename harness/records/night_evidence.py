@@ -18,7 +18,6 @@ from typing import Any
 import msgspec
 from msgspec.structs import force_setattr
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.masking.mask import Mask
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.traits import PromiseKind
@@ -46,7 +45,7 @@ class Commit(msgspec.Struct, frozen=True):
     def of(cls, fields: object) -> Commit:
         """Return the commit that results have stored; an empty one if they are damaged."""
         try:
-            return msgspec.convert(fields, prepared(cls))
+            return msgspec.convert(fields, cls)
         except msgspec.ValidationError:
             return cls()
 

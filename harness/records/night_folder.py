@@ -27,7 +27,6 @@ from typing import Any
 import msgspec
 
 from reprise.cluster.atomic_files import append_whole, make_folders, write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.cluster.masking.written import with_stand_ins
 from reprise.harness.errors import UserMistake
 from reprise.harness.migration.formats import decode_stored, in_todays_form
@@ -55,7 +54,7 @@ SEEDS_A_SECOND = 10_000
 machines, so it never reaches those of the next night.
 """
 
-_lines: msgspec.json.Decoder[JournalLine] = msgspec.json.Decoder(prepared(JournalLine))
+_lines: msgspec.json.Decoder[JournalLine] = msgspec.json.Decoder(JournalLine)
 
 
 _WEBHOOK = re.compile(
@@ -181,9 +180,7 @@ def write_run(step: Path, number: int, line: RunLine) -> None:
 def read_runs(step: Path) -> dict[int, RunLine]:
     """Return the results of the entry's runs by number, also of an interrupted search."""
     return {
-        int(path.stem.removeprefix("run-")): msgspec.json.decode(
-            path.read_bytes(), type=prepared(RunLine)
-        )
+        int(path.stem.removeprefix("run-")): msgspec.json.decode(path.read_bytes(), type=RunLine)
         for path in sorted(step.glob("run-*.json"))
     }
 

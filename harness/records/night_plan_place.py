@@ -7,7 +7,6 @@ from pathlib import Path
 import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import memory_folder
 
@@ -31,7 +30,7 @@ def read_plan_place(store: Path, plan: str) -> PlanPlace:
     """One that is missing or damaged is empty; the next night writes it again."""
     try:
         content = _file(store, plan).read_bytes()
-        return msgspec.json.decode(content, type=prepared(PlanPlace))
+        return msgspec.json.decode(content, type=PlanPlace)
     except (OSError, msgspec.MsgspecError):
         return PlanPlace()
 

@@ -12,8 +12,6 @@ from typing import Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
-
 INCLUDED: Final = "runs"
 _NAMED: Final = re.compile(r"(?:.*/)?([^/]+/\d{8}T\d{6}[^/]*(?:/.*)?)")
 
@@ -61,7 +59,7 @@ def _own_name(folder: Path) -> Path | None:
     """Return the name under which `folder` was stored, since it may have got another one."""
     with suppress(OSError, msgspec.MsgspecError):
         results = (folder / "results.json").read_bytes()
-        stored = msgspec.json.decode(results, type=prepared(_OwnPaths))
+        stored = msgspec.json.decode(results, type=_OwnPaths)
         for word in [stored.report] if stored.report else stored.command.split():
             if named := from_name_on(word.strip("'")):
                 return named.parent if named.name in ("scenario.toml", "report.html") else named

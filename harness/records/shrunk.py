@@ -17,7 +17,6 @@ from typing import Any
 import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.harness.records.failure_cause import Cause, causes_of, followers_of, signatures_of
 from reprise.harness.store import NotARunFolder, RunFolder
 
@@ -79,7 +78,7 @@ def measured_rate(run: RunFolder, cause: Cause | None = None) -> FailureRate | N
     shrunk = shrunk_run(run, cause).path
     for file in (shrunk / _UNSHRUNK_RATE_FILE, shrunk / _RATE_FILE, run.path / _RATE_FILE):
         with suppress(OSError, msgspec.MsgspecError):
-            return msgspec.json.decode(file.read_bytes(), type=prepared(FailureRate))
+            return msgspec.json.decode(file.read_bytes(), type=FailureRate)
     return None
 
 
@@ -131,7 +130,7 @@ class ShrunkFiles:
     def read(self) -> Shrunk:
         """Read ``shrink.json``. Raises NotARunFolder if it is missing or damaged."""
         try:
-            return msgspec.json.decode(self.about.read_bytes(), type=prepared(Shrunk))
+            return msgspec.json.decode(self.about.read_bytes(), type=Shrunk)
         except FileNotFoundError:
             raise NotARunFolder(f"{self.about} is missing: the run was not shrunk") from None
         except msgspec.MsgspecError as error:

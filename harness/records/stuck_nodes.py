@@ -16,7 +16,6 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Event, Started, Stopped
 from reprise.cluster.worlds.look import ConnectionView
 from reprise.harness.checkers.checker import Verdict
@@ -75,7 +74,7 @@ class ThreadWait(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 def waits_in(found: Mapping[str, Any]) -> list[ThreadWait]:
     """Return the waits of a finding."""
-    return msgspec.convert(found.get(WAITS, []), prepared(list[ThreadWait]))
+    return msgspec.convert(found.get(WAITS, []), list[ThreadWait])
 
 
 def with_waits(

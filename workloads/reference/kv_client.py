@@ -18,7 +18,6 @@ from typing import Any, ClassVar, Self
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.machine.key_ranges import group_of
 from reprise.cluster.reference.machine.kv_requests import (
     STALE,
@@ -188,7 +187,7 @@ class KeyValueConnection:
     def _answered(self, operation: Operation, reply: Reply, node: str) -> tuple[Operation, Any]:
         """Return the completion for a response of the store, and the value of the response."""
         self.index = max(self.index, reply.value["index"])
-        response = msgspec.convert(reply.value["result"], prepared(KvResponse))
+        response = msgspec.convert(reply.value["result"], KvResponse)
         if response.ok:
             return operation.completed("ok", node=node), response.value
         kind: Any = "info" if response.error == STALE else "fail"
@@ -223,7 +222,7 @@ class KeyValueClient:
         with answers_understood(self._connection):
             completed = await self.ask(self._connection, operation)
             if completed.type == "ok" and operation.f in self.values:
-                msgspec.convert(completed.value, prepared(self.values[operation.f]))
+                msgspec.convert(completed.value, self.values[operation.f])
         return completed
 
     async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:

@@ -12,7 +12,6 @@ from typing import Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.encryption.errors import RegistryValueMalformed
 from reprise.cluster.reference.encryption.key_wrapping import WRAPPED_BYTES
 from reprise.cluster.reference.encryption.payloads import (
@@ -67,7 +66,7 @@ class KeyState(msgspec.Struct, frozen=True, array_like=True):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(prepared(KeyState)).decode
+_decode = msgspec.msgpack.Decoder(KeyState).decode
 
 
 def key_state_rows(state: KeyState) -> list[tuple[bytes, bytes]]:

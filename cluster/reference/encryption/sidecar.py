@@ -11,7 +11,6 @@ from typing import Annotated, Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.encryption.errors import (
     SidecarActiveKeyMissing,
     SidecarActivePurposeMismatch,
@@ -104,12 +103,12 @@ def encode_sidecar(sidecar: Sidecar) -> bytes:
 def decode_sidecar(content: bytes) -> Sidecar:
     """Return the checked content of the file. Raise a SidecarError."""
     try:
-        version = msgspec.json.decode(content, type=prepared(_Version)).version
+        version = msgspec.json.decode(content, type=_Version).version
         if version not in _READABLE_VERSIONS:
             raise SidecarVersionError(
                 f"{SIDECAR_NAME} has version {version}; this program reads 1 to {SIDECAR_VERSION}"
             )
-        sidecar = msgspec.json.decode(content, type=prepared(Sidecar))
+        sidecar = msgspec.json.decode(content, type=Sidecar)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise SidecarMalformed(f"{SIDECAR_NAME} is damaged: {error}") from error
     check_sidecar(sidecar)

@@ -15,7 +15,6 @@ from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.machine.entries import (
     OPCODE_BATCH,
     OPCODE_KV,
@@ -111,11 +110,9 @@ _VERSION_FIELDS: Final = 2
 """How many fields only versions need; each is one byte long while it is 0."""
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode_request = msgspec.msgpack.Decoder(prepared(KvRequest)).decode
+_decode_request = msgspec.msgpack.Decoder(KvRequest).decode
 _KvBatch = Annotated[list[KvRequest], msgspec.Meta(min_length=1, max_length=BATCH_MAX)]
-_decode_requests: Callable[[bytes], list[KvRequest]] = msgspec.msgpack.Decoder(
-    prepared(_KvBatch)
-).decode
+_decode_requests: Callable[[bytes], list[KvRequest]] = msgspec.msgpack.Decoder(_KvBatch).decode
 _MicroOperations = Annotated[
     tuple[MicroOperation, ...], msgspec.Meta(min_length=1, max_length=MICRO_OPERATIONS_MAX)
 ]
@@ -196,7 +193,7 @@ def decode_batch(body: bytes) -> list[KvRequest]:
 def micro_operations(value: Any) -> tuple[MicroOperation, ...]:
     """Return the micro-operations in the value of a transaction. Raise KvMalformed."""
     try:
-        operations: tuple[MicroOperation, ...] = msgspec.convert(value, prepared(_MicroOperations))
+        operations: tuple[MicroOperation, ...] = msgspec.convert(value, _MicroOperations)
     except msgspec.ValidationError as error:
         raise KvMalformed(f"no transaction: {error}") from error
     for operation in operations:

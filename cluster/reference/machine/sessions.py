@@ -14,7 +14,6 @@ from collections.abc import Iterable
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.machine.kv_requests import STALE, KvRequest, KvResponse
 from reprise.cluster.reference.machine.row_keys import SESSION_PREFIX, session_key
 from reprise.cluster.reference.machine.rows import StagedRows
@@ -34,7 +33,7 @@ class Session(msgspec.Struct, frozen=True, array_like=True):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(prepared(Session)).decode
+_decode = msgspec.msgpack.Decoder(Session).decode
 
 
 class Sessions:

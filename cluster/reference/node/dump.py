@@ -11,7 +11,6 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.encryption.errors import SidecarError
 from reprise.cluster.reference.encryption.key_state import KEYS_ROW, decode_key_state
 from reprise.cluster.reference.encryption.registry_rows import REGISTRY_PREFIX
@@ -125,7 +124,7 @@ def _dump_snapshots(disk: SimDisk, root: str) -> list[dict[str, Any]]:
     found: list[dict[str, Any]] = []
     for index in files.indexes():
         try:
-            meta = msgspec.msgpack.decode(files.check(index).meta, type=prepared(SnapshotMeta))
+            meta = msgspec.msgpack.decode(files.check(index).meta, type=SnapshotMeta)
             configuration = configuration_as_data(meta.configuration)
             found.append({"index": index, "usable": True, "configuration": configuration})
         except SnapshotUnusable as error:

@@ -20,7 +20,6 @@ from typing import Literal, TypeVar
 import msgspec
 from crc32c import crc32c
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.raft.messages import Message
 from reprise.cluster.requests import Reply, Request
 
@@ -98,11 +97,11 @@ class ReplyFrame(msgspec.Struct, frozen=True, array_like=True, tag="answer"):
 _Message = TypeVar("_Message")
 
 _encode = msgspec.msgpack.Encoder().encode
-_hello = msgspec.msgpack.Decoder(prepared(Hello))
-_peer_word = msgspec.msgpack.Decoder(prepared(PeerFrame))
-_ask = msgspec.msgpack.Decoder(prepared(RequestFrame))
+_hello = msgspec.msgpack.Decoder(Hello)
+_peer_word = msgspec.msgpack.Decoder(PeerFrame)
+_ask = msgspec.msgpack.Decoder(RequestFrame)
 _answer: msgspec.msgpack.Decoder[ReplyFrame | RejectionFrame] = msgspec.msgpack.Decoder(
-    prepared(ReplyFrame | RejectionFrame)
+    ReplyFrame | RejectionFrame
 )
 
 

@@ -12,7 +12,6 @@ from typing import Any, Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.encryption.envelope import decode_envelope
 from reprise.cluster.reference.encryption.node_keys import FRAME_BYTES, is_framed
 from reprise.cluster.reference.encryption.payloads import (
@@ -131,7 +130,7 @@ def _group(disk: SimDisk, root: str, cutover: int) -> dict[str, Any]:
 
 
 def _peers(disk: SimDisk, root: str) -> dict[str, Any]:
-    peers = msgspec.json.decode(_content(disk, f"{root}/peers.json"), type=prepared(Peers))
+    peers = msgspec.json.decode(_content(disk, f"{root}/peers.json"), type=Peers)
     configuration = peers.configuration
     return {
         "node": peers.node,
@@ -226,7 +225,7 @@ def _snapshots(disk: SimDisk, root: str) -> list[dict[str, Any]]:
 
 def _snapshot(files: SnapshotFiles, index: int) -> dict[str, Any]:
     try:
-        meta = msgspec.msgpack.decode(files.check(index).meta, type=prepared(SnapshotMeta))
+        meta = msgspec.msgpack.decode(files.check(index).meta, type=SnapshotMeta)
         stream = files.load(index)
         position = 0
 

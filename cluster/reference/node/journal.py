@@ -21,7 +21,6 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.probe import Probe
 from reprise.cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
 from reprise.cluster.reference.storage.disk import Disk
@@ -154,7 +153,7 @@ def _read(directory: str, records: Iterable[tuple[int, bytes]], torn_bytes: int)
             term, commit = unpack(payload)
             state = HardState(term=term, vote=payload[head:].decode(), commit=commit)
         elif kind in (SNAPSHOT, RESET):
-            meta = msgspec.msgpack.decode(payload, type=prepared(SnapshotMeta))
+            meta = msgspec.msgpack.decode(payload, type=SnapshotMeta)
             if meta.index >= snapshot.index:
                 snapshot = meta
             if kind == RESET:

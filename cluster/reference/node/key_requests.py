@@ -14,7 +14,6 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.encryption.errors import KekMismatch
 from reprise.cluster.reference.encryption.identity import full_node_id, node16
 from reprise.cluster.reference.encryption.key_applier import ONE_LOG
@@ -146,7 +145,7 @@ def answer_key_request(
     if answer is not None:
         return ok(answer(replica, keys))
     if method == _RESYNC:
-        caller = msgspec.convert(body, prepared(_Resync)).caller_full_node_id
+        caller = msgspec.convert(body, _Resync).caller_full_node_id
         replica.read(number, _CallerQuery(caller=caller), now_ns)
         return None
     make = _ENTRIES.get(method)
@@ -154,7 +153,7 @@ def answer_key_request(
         return refused("Unimplemented", f"no admin method {method!r}; {', '.join(KEY_METHODS)}")
     _require_leader(replica)
     arguments, entry_of = make
-    given = msgspec.convert(body, prepared(arguments))
+    given = msgspec.convert(body, arguments)
     state = decode_key_state(replica.machine.store.get(KEYS_ROW))
     try:
         payload = entry_of(replica, keys, state, given)

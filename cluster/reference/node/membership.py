@@ -13,7 +13,6 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.node.group_state import GroupState
 from reprise.cluster.reference.node.peers import Peers, save_peers
 from reprise.cluster.reference.raft.configuration import Configuration, ConfigurationChange
@@ -44,7 +43,7 @@ def parse_change(
     """
     fields = {name: value for name, value in body.items() if name != "expected_index"}
     try:
-        change = msgspec.convert(fields, prepared(ConfigurationChange))
+        change = msgspec.convert(fields, ConfigurationChange)
         expected_index = msgspec.convert(body.get("expected_index", -1), int)
     except msgspec.ValidationError as error:
         raise ValueError(str(error)) from error

@@ -8,7 +8,6 @@ from contextlib import closing
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.probe import Probe
 from reprise.cluster.reference.raft.configuration import Configuration
 from reprise.cluster.reference.storage.disk import Disk
@@ -54,7 +53,7 @@ def check_peers(disk: Disk, directory: str, expected: Peers, probe: Probe) -> Pe
     with closing(disk.open(path)) as file:
         content = file.read(0, file.size())
     try:
-        found = msgspec.json.decode(content, type=prepared(Peers))
+        found = msgspec.json.decode(content, type=Peers)
     except msgspec.DecodeError as error:
         raise WrongDisk(
             f"{path} is damaged, so nobody knows whose directory this is: {error}"

@@ -9,7 +9,6 @@ from typing import Annotated
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.node.config import NodeConfig
 from reprise.cluster.requests import CrashOrder
 
@@ -80,7 +79,7 @@ class ProcessConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
 def read_process_config(path: str) -> ProcessConfig:
     """Read the file at `path`. Raises ConfigRefused."""
     try:
-        config = msgspec.json.decode(Path(path).read_bytes(), type=prepared(ProcessConfig))
+        config = msgspec.json.decode(Path(path).read_bytes(), type=ProcessConfig)
     except (OSError, msgspec.DecodeError) as error:
         raise ConfigRefused(f"{path}: {error}") from error
     missing = sorted(set(config.node.peers) - {config.node.name} - set(config.peers))

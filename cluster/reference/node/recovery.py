@@ -13,7 +13,6 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.encryption.errors import KekNotConfigured
 from reprise.cluster.reference.encryption.key_state import KEYS_ROW
 from reprise.cluster.reference.machine.components import Components
@@ -254,7 +253,7 @@ def _newest_snapshot(
             failure = error
             continue
         if index == recorded.index or 0 < first_entry <= index + 1:
-            return msgspec.msgpack.decode(pair.meta, type=prepared(SnapshotMeta))
+            return msgspec.msgpack.decode(pair.meta, type=SnapshotMeta)
     raise failure
 
 

@@ -10,7 +10,6 @@ from typing import Any, Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.encryption.errors import SidecarError
 from reprise.cluster.reference.encryption.identity import full_node_id, node16
 from reprise.cluster.reference.encryption.key_state import (
@@ -110,7 +109,7 @@ def owner_of(disk: SimDisk) -> Peers:
     """Return whose data folder this is. Raise RepairRefused."""
     try:
         with closing(disk.open("g0/peers.json")) as file:
-            return msgspec.json.decode(file.read(0, file.size()), type=prepared(Peers))
+            return msgspec.json.decode(file.read(0, file.size()), type=Peers)
     except (OSError, msgspec.DecodeError) as error:
         raise RepairRefused(f"g0/peers.json cannot be read: {error}") from None
 

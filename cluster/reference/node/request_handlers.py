@@ -50,7 +50,6 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.encryption.payloads import Registration
 from reprise.cluster.reference.machine.admin_gate import AdminNode, answer_admin
 from reprise.cluster.reference.machine.entries import encode_entry, encode_registration_payload
@@ -335,7 +334,7 @@ class RequestHandlers:
         return ok({"started": replica.start_snapshot()})
 
     def _arm(self, replica: Replica, number: int, body: dict[str, Any], now_ns: int) -> Reply:
-        order = msgspec.convert(body, prepared(CrashOrder))
+        order = msgspec.convert(body, CrashOrder)
         try:
             check_order(order)
         except UnknownCrashPoint as error:

@@ -18,7 +18,6 @@ from typing import Any, Protocol
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.node.clock import NodeClock
 from reprise.cluster.reference.node.connections import (
     ENTRANCES_MAX,
@@ -305,16 +304,14 @@ class ReferenceServer:
         return ok()
 
     def _cut(self, body: dict[str, Any]) -> None:
-        self._cuts = msgspec.convert(body, prepared(LinkCuts))
+        self._cuts = msgspec.convert(body, LinkCuts)
 
     def _heal(self, body: dict[str, Any]) -> None:
         self._cuts = LinkCuts()
 
     def _set_clock_rate(self, body: dict[str, Any]) -> None:
         """Change the clock's rate; the end of the turn sets the timer again."""
-        self._clock.set_drift(
-            msgspec.convert(body, prepared(ClockRate)).drift_ppm, self._world_ns()
-        )
+        self._clock.set_drift(msgspec.convert(body, ClockRate).drift_ppm, self._world_ns())
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

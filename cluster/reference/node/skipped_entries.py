@@ -9,7 +9,6 @@ from contextlib import closing
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.storage.disk import Disk
 
 
@@ -35,7 +34,7 @@ def read_skipped(disk: Disk, group: int) -> tuple[SkippedEntry, ...]:
     with closing(disk.open(path)) as file:
         content = file.read(0, file.size())
     try:
-        return msgspec.json.decode(content, type=prepared(tuple[SkippedEntry, ...]))
+        return msgspec.json.decode(content, type=tuple[SkippedEntry, ...])
     except msgspec.DecodeError as error:
         raise OSError(f"{path} is damaged: {error}") from error
 

@@ -16,7 +16,6 @@ other entry begins with that byte.
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.raft.errors import ChangeRefused
 
 _TAG = b"\x02"
@@ -119,4 +118,4 @@ def decode_configuration(data: bytes, index: int) -> Configuration:
     return Configuration(voters, outgoing, learners, index)
 
 
-_names = msgspec.msgpack.Decoder(prepared(tuple[_Names, _Names, _Names])).decode
+_names = msgspec.msgpack.Decoder(tuple[_Names, _Names, _Names]).decode

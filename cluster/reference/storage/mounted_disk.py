@@ -9,7 +9,6 @@ from pathlib import Path
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.mount_protocol import MARK, NO_DATA, POWER_OFF, UNSYNCED_FILE, UnsyncedWork
 from reprise.cluster.power_loss import Below
 from reprise.cluster.reference.storage.disk import Lines, Lock
@@ -33,7 +32,7 @@ class MountedDisk(RealDisk):
 
     def unsynced(self, path: str) -> Lines:
         report = Path(self._mount, UNSYNCED_FILE).read_bytes()
-        work = msgspec.json.decode(report, type=prepared(UnsyncedWork))
+        work = msgspec.json.decode(report, type=UnsyncedWork)
         ledger = Unsynced()
         for name, first, end in work.files:
             ledger.wrote(ledger.file(name), first, end)

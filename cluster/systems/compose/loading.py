@@ -17,7 +17,6 @@ from typing import Any
 import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.cluster.systems.compose.deployment import Deployment
 from reprise.cluster.systems.compose.engine import NoDocker, images_of, resolved
 from reprise.cluster.systems.compose.left_out import left_out, without_left_out
@@ -136,7 +135,7 @@ def _image_keys(project: dict[str, Any]) -> dict[str, object]:
 
 def _remembered(file: Path) -> _Answers:
     try:
-        return msgspec.json.decode(file.read_bytes(), type=prepared(_Answers))
+        return msgspec.json.decode(file.read_bytes(), type=_Answers)
     except (OSError, msgspec.DecodeError):
         return _Answers("", {"services": {}}, {})
 

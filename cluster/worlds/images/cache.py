@@ -21,7 +21,6 @@ from pathlib import Path
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.long_waits import named_wait
 from reprise.cluster.systems.compose.deployment import Container
 from reprise.cluster.systems.compose.engine import IMAGE_S, output_of
@@ -80,7 +79,7 @@ def _image(image_id: str) -> CachedImage:
 
 
 def _read(about: Path) -> CachedImage:
-    image = msgspec.json.decode(about.read_bytes(), type=prepared(CachedImage))
+    image = msgspec.json.decode(about.read_bytes(), type=CachedImage)
     return msgspec.structs.replace(image, root=str(about.with_name("root")))  # it may have moved
 
 

@@ -19,7 +19,6 @@ from pathlib import Path
 import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.errors import WorldFailed
 
 
@@ -149,7 +148,7 @@ def end_leftovers(directory: Path) -> list[int]:
     killed = []
     for path in sorted(directory.glob("*.json")):
         try:
-            found = msgspec.json.decode(path.read_bytes(), type=prepared(_ProcessFile))
+            found = msgspec.json.decode(path.read_bytes(), type=_ProcessFile)
         except FileNotFoundError:
             continue
         except msgspec.DecodeError as error:

@@ -20,7 +20,6 @@ from pathlib import Path
 import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.linux.cleanup import runtime_directory, start_ticks
 from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs, works_apart
@@ -139,7 +138,7 @@ def _repairing(directory: Path) -> Iterator[None]:
 
 def _repair_run(path: Path) -> list[str]:
     try:
-        run = msgspec.json.decode(path.read_bytes(), type=prepared(_Run))
+        run = msgspec.json.decode(path.read_bytes(), type=_Run)
     except FileNotFoundError:
         return []
     except msgspec.DecodeError as error:

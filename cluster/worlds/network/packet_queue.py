@@ -18,7 +18,6 @@ from zlib import crc32
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.python_path import module_path
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.linux.programs import LocalRunner, elevation, in_namespace
@@ -183,7 +182,7 @@ class PacketQueue:
             raise WorldFailed(
                 f"the packet queue daemon exited with {daemon.wait(_END_S)}; see its standard error"
             )
-        return msgspec.json.decode(answer, type=prepared(PacketCounts))
+        return msgspec.json.decode(answer, type=PacketCounts)
 
 
 def _end(daemon: subprocess.Popen[bytes]) -> None:

@@ -18,7 +18,6 @@ from collections.abc import Sequence
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.network.packet_queue_duplicates import send_duplicate
 from reprise.cluster.worlds.network.packet_queue_fates import (
     AddressLink,
@@ -110,7 +109,7 @@ class _Daemon:
         data = os.read(sys.stdin.fileno(), RECEIVE_BYTES)
         *lines, self._input = (self._input + data).split(b"\n")
         for line in lines:
-            order = msgspec.json.decode(line, type=prepared(QueueOrder))
+            order = msgspec.json.decode(line, type=QueueOrder)
             self._faults = {(source, target): fault for source, target, fault in order.faults}
             self._receiver = order.receiver
             self._wires = {link: wire for link, wire in self._wires.items() if link in self._faults}

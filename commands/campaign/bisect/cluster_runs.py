@@ -25,7 +25,6 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.bisect.commit_runs import (
     CommitRequest,
     Seed,
@@ -63,7 +62,7 @@ class ClusterRequest(CommitRequest, frozen=True, kw_only=True):
 def run_cluster_commit(request_file: str) -> None:
     """In the process of a commit: make its runs, and write what they showed beside the request."""
     file = Path(request_file)
-    request = msgspec.json.decode(file.read_bytes(), type=prepared(ClusterRequest))
+    request = msgspec.json.decode(file.read_bytes(), type=ClusterRequest)
     end_when_asked()
     os.environ["PYTHONBREAKPOINT"] = "0"  # one that was committed would wait for ever
     todays, owns = (
@@ -87,7 +86,7 @@ def _runs(request: ClusterRequest, execute: _Execute, keep: Callable[[Runs], Non
     runs, needed = request.earlier, request.clean_needed
     reproducer = smallest_run(open_run(Path(request.run)), request.cause)
     failed = reproducer.read_results()
-    stored = msgspec.convert(tomllib.loads(reproducer.read_scenario()), prepared(Scenario))
+    stored = msgspec.convert(tomllib.loads(reproducer.read_scenario()), Scenario)
     # Containers and hosts would get today's code.
     stored = stored if stored.simulated else replace(stored, world="local")
 

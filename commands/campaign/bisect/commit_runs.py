@@ -21,7 +21,6 @@ from typing import Any, Final
 import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.cluster.systems.secrets_around import kept_variables
 from reprise.cluster.worlds.hosts.namespaces.opened_files import SWITCH
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
@@ -117,7 +116,7 @@ def end_when_asked() -> None:
 def run_commit(request_file: str) -> None:
     """In the process of a commit: make its runs, and write what they showed beside the request."""
     file = Path(request_file)
-    request = msgspec.json.decode(file.read_bytes(), type=prepared(SystemCommitRequest))
+    request = msgspec.json.decode(file.read_bytes(), type=SystemCommitRequest)
     end_when_asked()
     os.environ[SWITCH] = "1"  # nobody asks which files these runs open
     runs = request.earlier
@@ -148,7 +147,7 @@ def write_answer(request_file: Path, runs: Runs) -> None:
 def list_kept_variables(request_file: str) -> None:
     """In a process of its own: write the `kept_variables` of the system beside the request."""
     file = Path(request_file)
-    request = msgspec.json.decode(file.read_bytes(), type=prepared(SystemCommitRequest))
+    request = msgspec.json.decode(file.read_bytes(), type=SystemCommitRequest)
     sys.dont_write_bytecode = True  # it is the user's checkout
     with suppress(HarnessError):  # then all are masked
         run = open_run(Path(request.run))

@@ -19,7 +19,6 @@ from typing import Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.masking.mask import STARS, Secrets
 from reprise.cluster.python_path import hidden_python_path
 from reprise.cluster.systems.secrets_around import secrets_around
@@ -136,9 +135,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
                 exit_code = self._ask(self.work, request, log, self._as_commit)
             finally:
                 answer = self._answer.read_bytes()
-                runs = (
-                    msgspec.json.decode(answer, type=prepared(Runs)) if answer else request.earlier
-                )
+                runs = msgspec.json.decode(answer, type=Runs) if answer else request.earlier
                 runs.error = self.masked(runs.error)
                 self.made[key] = runs
             if request.is_answered_by(runs):

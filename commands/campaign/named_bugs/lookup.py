@@ -13,7 +13,6 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.bisect.job import note_guilty_hunks
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.errors import UserMistake
@@ -160,7 +159,7 @@ class _NightResults(msgspec.Struct):
 def _bugs_of_night(folder: Path) -> list[NamedBug]:
     night = NightFolder(folder)
     try:
-        results = msgspec.convert(night.read_results(), prepared(_NightResults))
+        results = msgspec.convert(night.read_results(), _NightResults)
     except msgspec.MsgspecError as error:
         raise UserMistake(f"{night.results} is not that of a night: {error}") from None
     return [

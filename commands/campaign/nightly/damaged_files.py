@@ -16,7 +16,6 @@ from typing import Any, Final
 import msgspec
 
 from reprise.cluster.atomic_files import make_folders, write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.nightly.list_progress import read_list
 from reprise.commands.campaign.nightly.own_files import OWN_FILES, OwnFiles
 from reprise.commands.campaign.nightly.search_progress import first_damage
@@ -125,7 +124,7 @@ def _can_read(read: Callable[[Any], object], source: object) -> bool:
 
 
 def _reader_of(kind: type) -> Callable[[Path], object]:
-    return lambda file: msgspec.json.decode(file.read_bytes(), type=prepared(kind))
+    return lambda file: msgspec.json.decode(file.read_bytes(), type=kind)
 
 
 def _check_night(night: NightFolder, plan: NightPlan, aside: _Aside) -> None:
@@ -144,7 +143,7 @@ def _check_night(night: NightFolder, plan: NightPlan, aside: _Aside) -> None:
 
 def _rescued_journal(night: NightFolder) -> bytes:
     """Return the lines that can be read. The night gets no start, and so is never continued."""
-    decode = msgspec.json.Decoder(prepared(JournalLine)).decode
+    decode = msgspec.json.Decoder(JournalLine).decode
     lines = [
         line for line in night.journal.read_bytes().split(b"\n")[1:] if _can_read(decode, line)
     ]

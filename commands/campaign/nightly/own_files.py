@@ -15,7 +15,6 @@ from typing import Final
 import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.file_tree import entries_below, files_below, is_folder
 from reprise.harness.errors import HarnessError
 from reprise.harness.records.night_evidence import digest
@@ -66,7 +65,7 @@ def own_files(night: NightFolder, *, is_tonight: bool = False) -> OwnFiles:
     file = night.path / OWN_FILES
     if not is_tonight:
         with suppress(FileNotFoundError, msgspec.MsgspecError):
-            return msgspec.json.decode(file.read_bytes(), type=prepared(OwnFiles))
+            return msgspec.json.decode(file.read_bytes(), type=OwnFiles)
     last_written = [night.journal, night.results, night.index, *night.path.glob("steps/*/*")]
     end_s = inf if is_tonight else max(map(written_s, last_written))
 

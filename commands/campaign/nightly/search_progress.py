@@ -14,7 +14,6 @@ from typing import Any
 import msgspec
 
 from reprise.cluster.atomic_files import append_whole, sync_tree, write_atomically
-from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.judge.run_record import RunRecord
 
 
@@ -23,7 +22,7 @@ class _FinishedSeed(msgspec.Struct, frozen=True):
     spent_s: float
 
 
-_finished_seeds: msgspec.json.Decoder[_FinishedSeed] = msgspec.json.Decoder(prepared(_FinishedSeed))
+_finished_seeds: msgspec.json.Decoder[_FinishedSeed] = msgspec.json.Decoder(_FinishedSeed)
 
 
 class _EarlierSeeds:

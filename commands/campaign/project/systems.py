@@ -18,7 +18,6 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.node_names import name_services
 from reprise.cluster.systems.attributes import check_attributes
 from reprise.cluster.systems.catalogue import GROUP, SHIPPED, registered_systems
@@ -197,7 +196,7 @@ def _option(kind: type[System], name: str, value: Any) -> Any:
         return by_text[str(value)]
     form = allowed if isinstance(allowed, type) else type(allowed)
     try:
-        msgspec.convert(value, prepared(form))
+        msgspec.convert(value, form)
     except msgspec.ValidationError:
         like = form.__name__ if form is allowed else f"a value like {allowed!r}"
         raise UserMistake(f"option {name}: {value!r} is not allowed; allowed: {like}") from None

@@ -12,7 +12,6 @@ from typing import Any, Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.encryption.key_state import KEYS_ROW, decode_key_state
 from reprise.cluster.reference.encryption.registry_rows import (
     REGISTRY_PREFIX,
@@ -167,7 +166,7 @@ def _session(stored: bytes | None) -> tuple[Any, int]:
     """Return the last request of a session with its answer, and the entry that holds it."""
     if stored is None:
         return None, 0
-    session = msgspec.msgpack.decode(stored, type=prepared(Session))
+    session = msgspec.msgpack.decode(stored, type=Session)
     answer = session.response.error or revealed(session.response.value)
     return {"request": session.sequence, "answer": answer}, session.stamp // BATCH_MAX
 

@@ -21,7 +21,6 @@ from typing import BinaryIO
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.run.evidence import ERROR_FILE, has_logs, where_logs_are
 from reprise.commands.campaign.run.stages import RunStage, StageTimes, listening
 from reprise.harness.errors import HarnessError, RunFailed, SystemFailed
@@ -74,7 +73,7 @@ class ProcessNote:
 
     def _stages(self) -> list[RunStage]:
         lines = re.findall(r"^\{.*\}$", self._text(), re.MULTILINE)
-        return [msgspec.json.decode(line, type=prepared(RunStage)) for line in lines]
+        return [msgspec.json.decode(line, type=RunStage) for line in lines]
 
 
 def inherited_note(path: str) -> str:

@@ -11,7 +11,6 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.shrink.recorded_schedule import are_timed, moment_s
 from reprise.commands.campaign.shrink.smaller_scenarios import RATE_MIN_HZ, trimmed
 from reprise.harness.checkers.finding import Finding
@@ -43,7 +42,7 @@ def blamed_s(
     for wait in waits_in(found):
         if wait.is_stuck and wait.power_lost_ns is not None:
             return wait.power_lost_ns / SECOND_NS
-    fired = msgspec.convert(results.faults_struck or [], prepared(list[FiredFault]))
+    fired = msgspec.convert(results.faults_struck or [], list[FiredFault])
     fired = [fault for fault in fired if fault.at_ns < end_s * SECOND_NS]
     losses = [fault for fault in fired if fault.fault == "power" and found.get(UNSYNCED)]
     times_ns = [fault.at_ns for fault in losses or fired]

@@ -11,7 +11,6 @@ from collections.abc import Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
-from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.shrink.blamed_fault import blamed_s, with_blamed_fault
 from reprise.commands.campaign.shrink.passes import from_time
 from reprise.commands.campaign.shrink.recorded_schedule import (
@@ -103,7 +102,7 @@ def guesses_of_system(
     bare = replace(scenario, faults=[], nemesis=[NO_NEMESIS])
     threads = threads_of(history)
     steps = load_of(history, threads)
-    listed = msgspec.convert(scenario.options.get(EXACT, steps), prepared(tuple[ExactStep, ...]))
+    listed = msgspec.convert(scenario.options.get(EXACT, steps), tuple[ExactStep, ...])
     whole = RecordedSchedule(scenario=bare, steps=listed, faults=tuple(scenario.faults))
     if clue.workload and not clue.store:  # stores would get other threads
         own = {

@@ -9,7 +9,6 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.shrink.seed_count import SeedCount
 from reprise.harness.records.failure_cause import Cause
 from reprise.reports.wording import counted
@@ -36,7 +35,7 @@ def needed_lines(summary: Mapping[str, Any]) -> list[str]:
 
 def seed_lines(summary: Mapping[str, Any]) -> list[str]:
     """Return the lines that say how many seeds the test has, and why."""
-    seeds = msgspec.convert(summary["test_seeds"], prepared(SeedCount))
+    seeds = msgspec.convert(summary["test_seeds"], SeedCount)
     return [f"  {sentence}" for sentence in seeds.sentences()]
 
 

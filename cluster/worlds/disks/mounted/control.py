@@ -24,7 +24,6 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.disks.mounted.first_files import WriteContext
 from reprise.cluster.worlds.disks.mounted.hook_callers import is_hook
 from reprise.cluster.worlds.disks.mounted.messages import (
@@ -114,7 +113,7 @@ class Control:
             if not line:
                 return
             try:
-                request = msgspec.json.decode(line, type=prepared(DiskRequest))
+                request = msgspec.json.decode(line, type=DiskRequest)
                 value = msgspec.json.encode(self._carry_out(request))
                 mistake = self._operations.mistake if self._operations else ""
                 reply = DiskReply(mistake, msgspec.Raw(value))

@@ -37,7 +37,6 @@ from typing import IO, Literal, Self
 import msgspec
 
 from reprise.cluster.command_name import CALLED
-from reprise.cluster.decoding import prepared
 from reprise.cluster.ledger import LedgerRecord
 from reprise.cluster.mount_protocol import FORGETTING_S
 from reprise.cluster.python_path import module_path
@@ -267,7 +266,7 @@ class PowerDisk:
             line = process.stdout.readline() if process and process.stdout else ""
         except ValueError:
             line = ""
-        return msgspec.json.decode(line, type=prepared(HeldOperation)) if line else None
+        return msgspec.json.decode(line, type=HeldOperation) if line else None
 
     def release(self) -> None:
         """Let the held operation fail; its program must be dead."""
@@ -282,11 +281,11 @@ class PowerDisk:
         What was written can be many megabytes, and the caller stands still while they are sent.
         """
         reply = self._request(Ledger(since, with_data))
-        return msgspec.json.decode(reply, type=prepared(list[LedgerRecord]))
+        return msgspec.json.decode(reply, type=list[LedgerRecord])
 
     def status(self) -> StatusReply:
         """Return whether the power is off, and how often it was lost."""
-        return msgspec.json.decode(self._request(GetStatus()), type=prepared(StatusReply))
+        return msgspec.json.decode(self._request(GetStatus()), type=StatusReply)
 
     def close(self) -> None:
         """Unmount the disk and end the daemon.
@@ -361,7 +360,7 @@ class PowerDisk:
                     connection.connect(name)
                 connection.sendall(msgspec.json.encode(request) + b"\n")
                 with connection.makefile("rb") as lines:
-                    reply = msgspec.json.decode(lines.readline(), type=prepared(DiskReply))
+                    reply = msgspec.json.decode(lines.readline(), type=DiskReply)
         except (OSError, msgspec.DecodeError) as error:
             raise self.failure or WorldFailed(
                 f"{self.mount}: the daemon of the disk does not answer: {error}"

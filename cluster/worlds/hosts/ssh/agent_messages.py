@@ -13,8 +13,6 @@ from typing import Any, Literal
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
-
 _LENGTH_BYTES = 4
 _FRAME_BYTES_MAX = 64 << 20
 
@@ -128,7 +126,7 @@ class FrameDecoder:
     """Decodes messages from a stream of bytes. `kind` is the type of the messages."""
 
     def __init__(self, kind: Any) -> None:
-        self._decoder = msgspec.msgpack.Decoder(prepared(kind))
+        self._decoder = msgspec.msgpack.Decoder(kind)
         self._rest = bytearray()
 
     def feed(self, data: bytes) -> Iterator[Any]:

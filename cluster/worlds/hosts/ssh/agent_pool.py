@@ -12,7 +12,6 @@ from typing import TypeVar
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
 from reprise.cluster.worlds.hosts.docker.wheels import ImagePython
 from reprise.cluster.worlds.hosts.ssh.addresses import HostAddress, SshAccess
@@ -97,7 +96,7 @@ def examine(reach: SshAccess, nodes: int, *, as_root: bool = False) -> list[Host
 
 def examined(agent: AgentClient) -> HostAbilities:
     """Return what the host of `agent` can do. Blocks."""
-    found = msgspec.convert(agent.call("examine"), prepared(HostAbilities))
+    found = msgspec.convert(agent.call("examine"), HostAbilities)
     return msgspec.structs.replace(found, address=agent.address)
 
 

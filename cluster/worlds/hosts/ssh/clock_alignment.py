@@ -17,7 +17,6 @@ from collections import deque
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Committed, Event, RoleChanged, Started
 
 _READINGS = 32
@@ -27,7 +26,7 @@ of it.
 """
 _MILLION = 1_000_000
 
-_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(prepared(Event))
+_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)
 _encoder = msgspec.json.Encoder()
 
 

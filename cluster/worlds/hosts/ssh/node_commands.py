@@ -20,7 +20,6 @@ from zlib import crc32
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.ssh.agent_messages import FileChunk, ToHarness
 from reprise.cluster.worlds.hosts.ssh.file_follower import FileFollower
@@ -100,13 +99,10 @@ class NodeCommands:
     ) -> str:
         """Cut the links in `cut` and make those in `faults` bad; see `LocalLinks.apply`."""
         bad = {
-            (source, target): msgspec.convert(fault, prepared(LinkFault))
-            for source, target, fault in faults
+            (source, target): msgspec.convert(fault, LinkFault) for source, target, fault in faults
         }
         pairs = [(source, target) for source, target in cut]
-        hosts = {
-            node: msgspec.convert(fields, prepared(Equipment)) for node, fields in equipment.items()
-        }
+        hosts = {node: msgspec.convert(fields, Equipment) for node, fields in equipment.items()}
         return await asyncio.to_thread(opened(self._links).apply, addresses, pairs, bad, hosts)
 
     async def drops(self) -> int:

@@ -16,7 +16,6 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.effects import DiskCounts
 from reprise.cluster.worlds.assertion_writes import RECORD
 from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
@@ -67,7 +66,7 @@ class SystemCommands(NodeCommands):
 
     async def open(self, **order: Any) -> str:
         """Make the node's disk; return its folder. Installs the program if it is missing."""
-        wanted = msgspec.convert(order, prepared(SystemOrder))
+        wanted = msgspec.convert(order, SystemOrder)
         if os.geteuid() != 0:
             raise WorldMissing(
                 "systems over SSH need root on their hosts",
@@ -192,14 +191,14 @@ class SystemCommands(NodeCommands):
         await opened(self._host).end_first_start(is_trusted=is_trusted)
 
     async def arm(self, crash: dict[str, Any] | None) -> None:
-        wanted = None if crash is None else msgspec.convert(crash, prepared(DiskCrash))
+        wanted = None if crash is None else msgspec.convert(crash, DiskCrash)
         host = opened(self._host)
         await asyncio.to_thread(host.arm, wanted)
         if wanted is None and host.killed_by:  # the harness learns of a fired crash with the end
             await host.wait(ARMED_CRASH_TIMEOUT_S)
 
     async def disk_fault(self, **fault: Any) -> None:
-        await opened(self._host).disk_fault(msgspec.convert(fault, prepared(DiskFault)))
+        await opened(self._host).disk_fault(msgspec.convert(fault, DiskFault))
 
     async def disk_counts(self) -> DiskCounts:
         status = await asyncio.to_thread(opened(self._host).disk.status)
@@ -210,7 +209,7 @@ class SystemCommands(NodeCommands):
 
     async def hold_connection(self, wanted: dict[str, Any]) -> None:
         """Hold the `WantedConnection`."""
-        connection = msgspec.convert(wanted | {"port": self._port}, prepared(WantedConnection))
+        connection = msgspec.convert(wanted | {"port": self._port}, WantedConnection)
         await asyncio.to_thread(opened(self._links).held.hold, connection)
 
     async def has_held(self) -> bool:
@@ -225,7 +224,7 @@ class SystemCommands(NodeCommands):
         return await asyncio.to_thread(opened(self._links).senders)
 
     async def limit(self, **limits: Any) -> None:
-        await opened(self._host).limit(msgspec.convert(limits, prepared(Limits)))
+        await opened(self._host).limit(msgspec.convert(limits, Limits))
 
     # -- private -----------------------------------------------------------------------------------
 

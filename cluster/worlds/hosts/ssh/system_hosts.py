@@ -17,7 +17,6 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.effects import DiskCounts
 from reprise.cluster.node_names import OWN
 from reprise.cluster.worlds.assertion_writes import (
@@ -276,10 +275,10 @@ class RemoteHost:
         return [*await self._do("disk_differences")]
 
     async def disk_counts(self) -> DiskCounts:
-        return msgspec.convert(await self.agent.ask("system_disk_counts"), prepared(DiskCounts))
+        return msgspec.convert(await self.agent.ask("system_disk_counts"), DiskCounts)
 
     async def lost_work(self) -> LostWork:
-        return msgspec.convert(await self._do("lost_work"), prepared(LostWork))
+        return msgspec.convert(await self._do("lost_work"), LostWork)
 
     async def settle(self) -> None:
         await self._do("settle")

@@ -16,7 +16,6 @@ from pathlib import Path
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.ledger import LedgerPart
 from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
 from reprise.cluster.worlds.file_tree import entries_below
@@ -53,7 +52,7 @@ class LedgerFile:
             return
         with self._path.open("rb") as file:
             for line in file:
-                yield msgspec.json.decode(line, type=prepared(LedgerPart))
+                yield msgspec.json.decode(line, type=LedgerPart)
 
 
 def image_of(root: Path) -> dict[str, tuple[int, int]]:

@@ -9,10 +9,9 @@ from pathlib import Path
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Applied, Event
 
-_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(prepared(Event))
+_decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)
 
 
 class TraceReader:

@@ -18,7 +18,6 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.node.process_config import ProcessConfig
 from reprise.cluster.worlds.disks.data_directories import DataDirectories
 from reprise.cluster.worlds.disks.directory_tree import DirectoryTree
@@ -76,7 +75,7 @@ class AgentCommands(NodeCommands, HostCommands):
 
     async def open(self, **order: Any) -> OpenedNode:
         """Undo what killed agents left, and make the node's folder and reserve its port."""
-        wanted = msgspec.convert(order, prepared(OpenOrder))
+        wanted = msgspec.convert(order, OpenOrder)
         repair_host()
         changes = self._prepare(wanted.cluster, wanted.node, wanted.seed)
         self._node = wanted.node
@@ -128,7 +127,7 @@ class AgentCommands(NodeCommands, HostCommands):
     async def start(self, config: dict[str, Any]) -> int:
         """Start the node; return its process id."""
         process = await opened(self._host).start(
-            msgspec.convert(config, prepared(ProcessConfig)), self._on_exit
+            msgspec.convert(config, ProcessConfig), self._on_exit
         )
         assert isinstance(process, NodeProcess)
         self._process = process
@@ -156,7 +155,7 @@ class AgentCommands(NodeCommands, HostCommands):
 
     async def limit(self, **limits: Any) -> None:
         """Limit the running process: open files, and processor and memory if this user may."""
-        wanted = msgspec.convert(limits, prepared(Limits))
+        wanted = msgspec.convert(limits, Limits)
         if self._process is not None and self._process.exit_code is None:
             limit_open_files(self._process.pid, wanted.open_files)
             await asyncio.to_thread(opened(self._group).apply, self._process.pid, wanted)
@@ -164,13 +163,11 @@ class AgentCommands(NodeCommands, HostCommands):
     async def damage(self, **damage: Any) -> dict[str, Any]:
         """Damage the node's disk in any way but a swap. The node must be down."""
         self._power_on()
-        wanted = msgspec.convert(damage, prepared(FileDamage))
+        wanted = msgspec.convert(damage, FileDamage)
         return await asyncio.to_thread(opened(self._directories).damage, [self._node], wanted)
 
     async def disk_fault(self, **fault: Any) -> None:
-        opened(self._surroundings).disks.fault(
-            self._node, msgspec.convert(fault, prepared(DiskFault))
-        )
+        opened(self._surroundings).disks.fault(self._node, msgspec.convert(fault, DiskFault))
 
     async def disk_heal(self) -> None:
         opened(self._surroundings).disks.of(self._node).heal()

@@ -18,7 +18,6 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.node.process_config import Address, ProcessConfig
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
@@ -108,9 +107,7 @@ class SshHost:
         self.clock = HostClock(same=examined.boot == boot())
         self._translator = Translator(self.clock, self._start_ns)
         agent.follow_clock(self.clock)
-        opened = msgspec.convert(
-            agent.call("open", **msgspec.to_builtins(order)), prepared(OpenedNode)
-        )
+        opened = msgspec.convert(agent.call("open", **msgspec.to_builtins(order)), OpenedNode)
         self.home, self.parent, self._listen = opened.home, opened.pid, opened.listen
         self.address = (agent.address, opened.listen[1])
 

@@ -19,7 +19,6 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.bugs.bug import Bug, BugScenario
 from reprise.cluster.reference.bugs.catalogue import get
 from reprise.commands.campaign.run.cutting_off import OutOfTime
@@ -66,9 +65,7 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
 def scenario_of(bug: Bug, trigger: BugScenario, seed: int) -> Scenario:
     """Return the scenario that triggers `bug`, with `seed`."""
     plain = {name: getattr(trigger, name) for name in trigger.__struct_fields__ if name != "seeds"}
-    return msgspec.convert(
-        {**msgspec.to_builtins(plain), "bug": bug.id, "seed": seed}, prepared(Scenario)
-    )
+    return msgspec.convert({**msgspec.to_builtins(plain), "bug": bug.id, "seed": seed}, Scenario)
 
 
 def search_bug(bug_id: str, budget_s: float | None) -> BugScore:

@@ -13,7 +13,6 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.cluster.worlds.disks.shared_store import SharedStore
 from reprise.cluster.worlds.log_times import LOG, TIMES, LogTimes
@@ -136,6 +135,6 @@ def _recording_of(
 
 
 def _log_beside(times: Path) -> RecordedLog:
-    marks = msgspec.json.decode(times.read_bytes(), type=prepared(LogTimes))
+    marks = msgspec.json.decode(times.read_bytes(), type=LogTimes)
     with times.with_name(LOG).open("rb") as log:
         return RecordedLog(log.read(_LOG_BYTES_MAX), marks)

@@ -16,7 +16,6 @@ import msgspec
 from msgspec.structs import asdict, replace
 
 from reprise.cluster.command_name import CALLED
-from reprise.cluster.decoding import prepared
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.trace import Reported
 from reprise.cluster.worlds.disks.crash_images.image_files import read_image, write_image
@@ -76,7 +75,7 @@ def read_state(run: RunFolder) -> ClusterState | None:
         return None
     top = run.path / _FOLDER
     try:
-        stored = msgspec.convert(json.loads((top / "state.json").read_bytes()), prepared(_Stored))
+        stored = msgspec.convert(json.loads((top / "state.json").read_bytes()), _Stored)
         nodes = {name: _node(top, name, stored) for name in stored.nodes}
         past = [event for event in run.read_trace() if event.at_ns <= crash.at_ns]
         cluster = CrashedCluster(

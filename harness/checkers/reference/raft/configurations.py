@@ -12,7 +12,6 @@ from collections.abc import Callable
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Appended, Event, SnapshotTaken
 from reprise.harness.checkers.memberships import TracedMembers
 from reprise.harness.checkers.raft.entries import UNKNOWN
@@ -22,7 +21,7 @@ from reprise.harness.checkers.reference.raft.committed_log import GroupLog
 _TAG = b"\x02"
 """Begins the entry of a configuration; voters, outgoing voters and learners follow."""
 _Names = tuple[str, ...]
-_names = msgspec.msgpack.Decoder(prepared(tuple[_Names, _Names, _Names])).decode
+_names = msgspec.msgpack.Decoder(tuple[_Names, _Names, _Names]).decode
 
 
 class ConfigurationRules:
