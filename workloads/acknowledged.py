@@ -81,7 +81,8 @@ class Acknowledged:
     def _note_change(self, operation: Operation, called: int, returned: int) -> None:
         is_spare = operation.f in (SPARE_WRITE, SPARE_DELETE)
         if is_spare or (operation.f in _CHANGES and self._workload != "lock"):
-            key, value = [*operation.value, None][:2]
+            arguments: list[Any] = [*operation.value, None]
+            key, value = arguments[:2]
             value = value[1] if operation.f == "cas" else value
             self._changes[key].append(WriteOrDelete(value, called, returned))
             if is_spare or self._workload == "watch":

@@ -4,9 +4,9 @@ appendfsync`` takes ``always`` (the default here), ``everysec`` or ``no``.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import aclosing
-from typing import Any
+from typing import Any, ClassVar
 
 from reprise.cluster.systems.redis_client import ErrorReply, RespClient, numbers_in
 from reprise.cluster.systems.replies import decoding
@@ -48,7 +48,7 @@ class Redis(Shipped):
     # `source`, on a truncated log: a full disk leaves it consistent, and only its last command is
     # dropped. The page does not name I/O errors, only that the fsync comes before the reply.
     faults_in_searches = ("disk",)
-    unsafe = {"appendfsync": ("everysec", "no")}
+    unsafe: ClassVar[Mapping[str, tuple[Any, ...]]] = {"appendfsync": ("everysec", "no")}
     source = "https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/"
     install = "apt-get install redis-server"
     unset_variables = ("(REDIS|VALKEY)CLI_.*",)

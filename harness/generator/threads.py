@@ -5,6 +5,7 @@ whose thread caused it. Names and semantics are Jepsen's.
 """
 
 from collections.abc import Callable, Iterable
+from typing import Any
 
 import msgspec
 
@@ -165,7 +166,8 @@ def reserve(*counts_and_generators: Generatorish) -> Generator:
         else (*counts_and_generators, NOTHING)
     )
     masks, first = [], 0
-    for count in pairs[::2]:
+    counts: list[Any] = pairs[::2]
+    for count in counts:
         masks.append(mask_of(list(range(first, first + count))))
         first += count
     masks.append(~mask_of(list(range(first))))

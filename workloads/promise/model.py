@@ -282,7 +282,7 @@ class _Snapshot:
         """By id: the number of a mutable part, and the part, whose id must stay in use."""
 
     def of(self, value: Any) -> Hashable:
-        kind = type(value)
+        kind: Any = type(value)
         if kind in IMMUTABLE or isinstance(value, Enum) or callable(value):
             return kind, value
         if kind is tuple:

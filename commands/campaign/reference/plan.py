@@ -108,7 +108,8 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
     workload, listed = _as_listed(
         scenario, entry.make({**options, "is_real_time": not scenario.simulated})
     )
-    about = {name: options.get(name) for name in _CLUSTER} | {"opcode": entry.opcode, **given}
+    about: dict[str, Any] = {name: options.get(name) for name in _CLUSTER}
+    about |= {"opcode": entry.opcode, **given}
     named = named_nemeses(scenario, about)
     asked = [name for name in scenario.nemesis if name in NEMESES]
     if EPISODES in named:

@@ -138,7 +138,8 @@ def replay_exactly(job: RepeatJob, times: int | None) -> Conclusion:
     replaying = _Replay(job)
     with job.progress("replaying", times or 1) as bar:
         for done in range(1, (times or 1) + 1):
-            again = replaying.compared() | {"runs": done}
+            again = replaying.compared()
+            again["runs"] = done
             bar.at(done)
             if not again["identical"]:
                 break

@@ -161,7 +161,8 @@ def marks(count: int, series: int) -> Column:
     z *= np.uint64(0x9E3779B97F4A7C15)
     z = (z ^ (z >> np.uint64(30))) * np.uint64(0xBF58476D1CE4E5B9)
     z = (z ^ (z >> np.uint64(27))) * np.uint64(0x94D049BB133111EB)
-    return (z ^ (z >> np.uint64(31))).view(np.int64)
+    signed: Column = (z ^ (z >> np.uint64(31))).view(np.int64)
+    return signed
 
 
 def _register(calls: Calls) -> _Transitions:
