@@ -25,7 +25,9 @@ OF_A_MAP: Final = "raft_events: "
 """How the error of a line begins that a map has matched."""
 OTHER_FORM: Final = 'its form is unknown; print it as JSON or as key=value, with the key "raft"'
 
-_KEY: Final = re.compile(rb"""(?:raft|Raft|RAFT)(?:[\\"']+ ?[:=]| ?=|:[^\s:]|: (?:[\\"']|\w+, ))""")
+_KEY: Final = re.compile(
+    rb"""(?m)(?:raft|Raft|RAFT)(?:[\\"']+ ?[:=]| ?=|:[^\s:]|: (?:[\\"']|\w+, |\w+\r?$))"""
+)
 _JSON_KIND: Final = re.compile(r'"raft" ?: ?"(?:(\w+)")?')
 _ANY_FORM: Final = re.compile(
     r"""(?i)(?<![\w-])(?:raft(?:[\\"']+ ?(?::|=>?)| ?=>?) ?[\\"':]*|(?<![.:])raft:)"""

@@ -26,7 +26,9 @@ _BARE: Final = re.compile(r"(?:[^\s,;<\[\](){}]|<[^<>]*>|,(?![\s,]|[\w.]+=|$))*"
 _NAME: Final = r"(?<![\w.@-])(?P<key>[\w.@-]++)"
 _EQUALS: Final = re.compile(rf"\{{|{_NAME}=")
 _COLON: Final = re.compile(rf"\{{|'?{_NAME}'?: (?![\w:]+: )")
-_KEY_WITH_COLON: Final = re.compile(r"""(?<![\w.:])raft'?: ["']|[,:{] raft: \w+, \w+: """)
+_KEY_WITH_COLON: Final = re.compile(
+    r"""(?<![\w.:])raft'?: ["']|[,:{] raft: \w+, \w+: |\w: [^:]*, raft: \w+\s*$"""
+)
 """Prose has colons too, as in ``agent.raft: snapshot complete up to: index=300``."""
 _DEPTH_MAX: Final = 8
 _BRACES_MAX: Final = 100

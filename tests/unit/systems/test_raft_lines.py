@@ -41,6 +41,7 @@ def found(lines, described=""):
         rb'{"log":"{\"msg\":\"{\\\"raft\\\":\\\"applied\\\",\\\"index\\\":5,\\\"first\\\":5}\"}"}',
         rb'{"log":"\u001b[3mraft\u001b[0m=applied index=5 first=5\n"}',
         b"INFO [raft=applied, index=5, first=5] done",
+        b"Jan 10 10:00:00.000 INFO applied an entry, first: 5, index: 5, raft: applied",
         b"index=5 cached first=5 raft=applied",
         b'INFO store: event=Event { raft: "applied", index: 5, first: Some(5) }',
     ],
