@@ -269,7 +269,7 @@ def test_a_commit_that_twice_uses_up_the_time_is_skipped(repository, tmp_path):
     good, _ = commit_range(repository, "HEAD~1", "HEAD")
 
     class Tester(CommitTester):
-        def _build(self, log):
+        def _build(self, commit, log):
             raise OutOfTime
 
     request = CommitRequest(run="", cause=Cause("set", "lost"), root="")
