@@ -308,11 +308,12 @@ class NodeCaller:
         """Try this read again if it fails. An operation that began anew at each refusal would
         never end at a busy node.
         """
-        end_ns, pauses_ns = self.world.now_ns() + REFUSAL_NS, growing_pauses()
+        end_ns, pauses_ns = 0, growing_pauses()
         while True:
             try:
                 return await self._ask(connection, method, arguments, reads=True)
             except Unsuccessful:
+                end_ns = end_ns or self.world.now_ns() + REFUSAL_NS
                 if self.world.now_ns() >= end_ns or self._timeouts.is_hopeless:
                     raise
             await self.world.sleep(next(pauses_ns))
