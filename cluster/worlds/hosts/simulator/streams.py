@@ -119,8 +119,9 @@ class Streams:
             return
         found = os.fstat(copy)
         if flags & (_URGENT | _ERROR_QUEUE):  # these never wait
-            if flags & _ERROR_QUEUE and self._sockets.tcp.at(found):
-                thread.answer(-errno.EAGAIN)  # a Unix socket would give bytes
+            # A Unix socket has no queue of errors, and urgent data only in some kernels.
+            if self._sockets.tcp.at(found):
+                thread.answer(-errno.EAGAIN if flags & _ERROR_QUEUE else -errno.EINVAL)
             return
         asks_for_sender = thread.number != _RECVFROM or arguments[3]
         if not asks_for_sender and self._is_plain_tcp(thread, copy, found):
