@@ -73,7 +73,8 @@ def git_bytes(
         ) from None
     if done.returncode not in (0, allowed):
         stderr = done.stderr.decode(errors="backslashreplace")
-        failure = GitFailed(f"git {arguments[0]} has failed: {' '.join(stderr.split())}")
+        reason = " ".join(stderr.split()) or f"exit code {done.returncode}"
+        failure = GitFailed(f"git {arguments[0]} has failed: {reason}")
         failure.stderr = stderr
         raise failure
     return done.stdout

@@ -29,9 +29,19 @@ _ROOT = Path(__file__).resolve().parents[2]
 @click.option(
     "--part", "parts", multiple=True, metavar="NAME", help="With --long: run only this part."
 )
+@click.option(
+    "--since",
+    metavar="COMMIT",
+    help="With --long: run only the parts that the changes since this commit touch.",
+)
 @click.argument("pytest_arguments", nargs=-1, type=click.UNPROCESSED)
 def command(
-    *, quick: bool, long: bool, parts: tuple[str, ...], pytest_arguments: tuple[str, ...]
+    *,
+    quick: bool,
+    long: bool,
+    parts: tuple[str, ...],
+    since: str | None,
+    pytest_arguments: tuple[str, ...],
 ) -> int:
     """Run the project's own tests. Further arguments are passed to pytest.
 
@@ -47,6 +57,7 @@ def command(
     selection = ["-m", "not slow and not real"] if quick else []
     tier = ["--long"] if long else []
     tier += [f"--part={part}" for part in parts]
+    tier += [f"--since={since}"] if since else []
     count = (os.cpu_count() or 1) + (0 if quick else 2)  # tests of real processes mostly wait
     workers = [] if {"-n", "--pdb", "-s"} & set(pytest_arguments) else ["-n", str(count)]
     pytest = [sys.executable, "-m", "pytest", *workers, *tier, *selection, *pytest_arguments]

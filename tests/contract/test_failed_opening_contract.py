@@ -112,7 +112,7 @@ def open_below(root: Path) -> list[str]:
     return sorted(target for target in targets if target.startswith(f"{root}/"))
 
 
-@pytest.mark.long("variants", gate=["a fresh directory", "a used one"])
+@pytest.mark.long("reference", gate=["a fresh directory", "a used one"])
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("prepare", "changes"),

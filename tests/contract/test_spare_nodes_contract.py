@@ -32,7 +32,7 @@ async def ask(world, kind, **body):
     return await until(world, answer)
 
 
-@pytest.mark.long("variants", gate=["sim", "local"])
+@pytest.mark.long("reference", gate=["sim", "local"])
 def test_a_node_that_the_world_does_not_have_cannot_join(check):
     """Nobody could reach it, and the cluster stays as it was."""
 
@@ -47,7 +47,7 @@ def test_a_node_that_the_world_does_not_have_cannot_join(check):
     check(statement)
 
 
-@pytest.mark.long("variants", gate=["sim", "local"])
+@pytest.mark.long("reference", gate=["sim", "local"])
 def test_a_spare_waits_joins_and_comes_back(check):
     """It is down until `start_spare`, joins by a membership change, leads, and has its data after a
     kill.

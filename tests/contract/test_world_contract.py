@@ -36,7 +36,7 @@ def test_an_acknowledged_write_can_be_read_at_every_node(check: Check) -> None:
     check(statement)
 
 
-@pytest.mark.long("variants", gate=["sim", "local"])
+@pytest.mark.long("reference", gate=["sim", "local"])
 def test_killing_all_nodes_loses_no_acknowledged_write(check: Check) -> None:
     """A kill ends the process with -9, a start brings the same disk back."""
 
@@ -53,7 +53,7 @@ def test_killing_all_nodes_loses_no_acknowledged_write(check: Check) -> None:
     check(statement)
 
 
-@pytest.mark.long("variants", gate=["ssh", "sim", "local"])
+@pytest.mark.long("reference", gate=["ssh", "sim", "local"])
 def test_a_power_loss_of_all_nodes_loses_no_acknowledged_write(check: Check) -> None:
     """Everything that was acknowledged was fsynced by a majority before."""
 
@@ -68,7 +68,7 @@ def test_a_power_loss_of_all_nodes_loses_no_acknowledged_write(check: Check) -> 
     check(statement)
 
 
-@pytest.mark.long("variants", gate=["ssh", "sim", "local"])
+@pytest.mark.long("reference", gate=["ssh", "sim", "local"])
 def test_acting_on_a_node_in_the_wrong_state_does_nothing(check: Check) -> None:
     """Killing a dead node, starting a running one, resuming one that is not paused:
     all harmless.
@@ -88,7 +88,7 @@ def test_acting_on_a_node_in_the_wrong_state_does_nothing(check: Check) -> None:
     check(statement)
 
 
-@pytest.mark.long("variants", gate=["ssh", "sim", "local"])
+@pytest.mark.long("reference", gate=["ssh", "sim", "local"])
 def test_two_orders_to_start_start_one_process(check: Check) -> None:
     """A start while another one is under way changes nothing."""
 
@@ -174,7 +174,7 @@ def test_an_armed_crash_point_strikes_once_and_is_traced(check: Check) -> None:
     check(statement)
 
 
-@pytest.mark.long("variants", gate=["sim", "local"])
+@pytest.mark.long("reference", gate=["sim", "local"])
 def test_an_order_given_to_a_node_that_is_down_holds_for_its_next_start(check: Check) -> None:
     """Arming a stopped node strikes after its next start, and only then."""
 
@@ -237,7 +237,7 @@ def test_a_stopped_disk_can_be_read_without_recovery(check: Check) -> None:
     check(statement)
 
 
-@pytest.mark.long("variants", gate=["sim", "local"])
+@pytest.mark.long("reference", gate=["sim", "local"])
 def test_the_trace_has_every_start_and_end_of_a_node(check: Check) -> None:
     """Incarnations are counted, and an entry whose applied index is durable is applied once."""
 

@@ -65,7 +65,7 @@ def test_the_table_of_capabilities_agrees_with_the_worlds(tmp_path: Path) -> Non
     assert simulated().capabilities - {"simulated-time"} == CAPABILITIES["sim"]
 
 
-@pytest.mark.long("variants", gate=["sim", "local"])
+@pytest.mark.long("reference", gate=["sim", "local"])
 def test_a_wall_clock_jumps_and_stamps_go_on(check: Check) -> None:
     """The node reads another time at once, forward and back; its timestamps only grow; zeros put
     the clock right.
@@ -123,7 +123,7 @@ def test_files_of_a_node_that_runs_are_left_alone(check: Check) -> None:
     check(statement)
 
 
-@pytest.mark.long("variants", gate=["sim", "local"])
+@pytest.mark.long("reference", gate=["sim", "local"])
 def test_a_damaged_log_stops_its_node_alone(check: Check) -> None:
     """A node refuses a log whose middle is damaged; the others go on."""
 
@@ -141,7 +141,7 @@ def test_a_damaged_log_stops_its_node_alone(check: Check) -> None:
     check(statement, spoils=True)
 
 
-@pytest.mark.long("variants", gate=["sim", "local"])
+@pytest.mark.long("reference", gate=["sim", "local"])
 def test_a_stale_disk_is_what_was_kept(check: Check) -> None:
     """A copy put aside while the node was down comes back as it was, whatever the node has written
     since.
@@ -166,7 +166,7 @@ def test_a_stale_disk_is_what_was_kept(check: Check) -> None:
     check(statement, spoils=True)
 
 
-@pytest.mark.long("variants", gate=["sim", "local"])
+@pytest.mark.long("reference", gate=["sim", "local"])
 def test_two_disks_change_places(check: Check) -> None:
     """After a swap each node finds the other's disk."""
 

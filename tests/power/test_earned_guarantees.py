@@ -33,7 +33,7 @@ def test_a_program_and_a_replay_get_the_same_verdict(tmp_path):
     assert main(["replay", str(result.folder)]) == 0
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("reference")
 def test_a_night_names_what_was_not_exercised(tmp_path):
     """One entry has no replay, the other no rollback."""
     plan = tmp_path / "plan.toml"
@@ -50,7 +50,7 @@ def test_a_night_names_what_was_not_exercised(tmp_path):
     assert "not exercised on sim: rollbacks halt" in summary
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("reference")
 def test_the_search_of_a_night_passes_only_with_every_guarantee(tmp_path):
     """Without faults nothing is replayed; the rollback is left out on purpose, and not missed."""
     (tmp_path / "plan.toml").write_text(

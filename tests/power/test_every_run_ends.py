@@ -39,7 +39,7 @@ def test_messages_that_multiply_end_the_run() -> None:
         kernel.run(idle())
 
 
-@pytest.mark.long("variants", gate=["heartbeats"])
+@pytest.mark.long("reference", gate=["heartbeats"])
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "size",

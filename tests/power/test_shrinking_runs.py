@@ -97,7 +97,7 @@ def whole(failed: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return path
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("reference")
 def test_a_lost_update_needs_three_transactions(whole: Path) -> None:
     """Or fewer, on two nodes without any fault; it is the same bug, it is the bug's, and it is
     always the same run.
@@ -115,7 +115,7 @@ def test_a_lost_update_needs_three_transactions(whole: Path) -> None:
     assert simulate(msgspec.structs.replace(scenario, bug="")).results.valid is True
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("reference")
 def test_interrupted_shrinking_continues_to_the_same_result(run: Path, whole: Path) -> None:
     """The second call asks nothing again that the first one knew, and both ways lead to one
     scenario.
@@ -246,7 +246,7 @@ def test_the_written_test_is_red_with_the_bug_and_green_without(
         run_test(text.replace('bug = "K-4"', 'bug = "R-A4"'), tmp_path)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("reference")
 def test_the_shrunk_run_of_the_original_rules_is_valid_with_the_repaired_ones(
     tmp_path: Path,
 ) -> None:

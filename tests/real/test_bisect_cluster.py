@@ -90,7 +90,7 @@ def test_the_commit_that_broke_the_cluster_is_found(failure):
     assert (git(copy, "diff", "HEAD"), git(copy, "for-each-ref")) == before
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("nights")
 def test_a_commit_of_another_harness_runs_in_that_and_a_broken_one_is_skipped(failure):
     """Neither is taken for bad."""
     copy, summary = failure
@@ -117,7 +117,7 @@ def test_a_reprise_without_its_repository_says_so(failure, tmp_path):
     assert "is no git checkout" in line
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("nights")
 def test_a_night_gives_the_last_good_commit_and_a_command_that_works(failure, tmp_path):
     """The commits are those of the checkout, although the plan lies elsewhere."""
     copy = Path(shutil.copytree(failure[0], tmp_path / "copy"))

@@ -56,7 +56,7 @@ def project(tmp_path, require) -> Path:
     return tmp_path
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_project_keeps_its_packages_and_its_system_imports_them(project) -> None:
     """Without root, with the packages in the working directory and on PYTHONPATH; the run keeps
     their folders.
@@ -104,7 +104,7 @@ def test_unknown_is_no_pass_unless_it_is_expected(chaos, tmp_path) -> None:
     assert (result.valid, bool(result)) == ("unknown", False)
 
 
-@pytest.mark.long("variants", gate=["given1-reprise: .*nemisis", "given2-expect: give 'valid',*"])
+@pytest.mark.long("runs", gate=["given1-reprise: .*nemisis", "given2-expect: give 'valid',*"])
 @pytest.mark.parametrize(
     ("given", "words"),
     [
@@ -141,7 +141,7 @@ def test_a_program_searches_replays_and_shrinks(tmp_path) -> None:
         reprise.replay(found, seeds=3)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_the_end_of_a_program_without_root_ends_its_run_also_in_setup(project, number) -> None:

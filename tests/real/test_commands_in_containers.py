@@ -68,7 +68,7 @@ def file(tmp_path: Path, require) -> Path:
     return tmp_path / "compose.yaml"
 
 
-@pytest.mark.long("variants", gate=["local"])
+@pytest.mark.long("containers", gate=["local"])
 @pytest.mark.parametrize("world", ["sim", "local", "docker"])
 def test_a_command_sees_its_container_as_the_file_describes_it(file: Path, world: str) -> None:
     """Files outlast a kill, a command that is killed is no finding, and mounts are copies."""
@@ -96,7 +96,7 @@ def test_a_command_sees_its_container_as_the_file_describes_it(file: Path, world
     assert ("reaches only volumes" in str(result.data["not_honoured"])) == (world == "docker")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_a_command_that_is_killed_without_a_fault_is_a_finding(file: Path) -> None:
     """A watchdog ends a command in this way, and so does a lack of memory."""
     (file.parent / "main/first_note").write_text("#!/bin/sh\nkill -9 $$")
@@ -123,7 +123,7 @@ def test_no_command_runs_without_setup_complete(file: Path) -> None:
         )
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL], ids=["Ctrl-C", "kill"])
 def test_an_interrupted_run_leaves_nothing_in_docker(file: Path, number: int) -> None:
     """It has no volume of Docker, no published port, and none of the user's files."""

@@ -109,7 +109,7 @@ def under_compose(tmp_path_factory):
     return {node: seen_in(text) for node, text in logs.items()}
 
 
-@pytest.mark.long("variants", gate=["sim"])
+@pytest.mark.long("containers", gate=["sim"])
 @pytest.mark.parametrize("world", ["local", "sim", "docker"])
 def test_an_image_sees_what_it_sees_under_compose(tmp_path, under_compose, world):
     """Arguments, variables, user, names, volumes and files after a restart. The host's stay."""
@@ -125,7 +125,7 @@ def test_an_image_sees_what_it_sees_under_compose(tmp_path, under_compose, world
     assert result.valid is not False, result.data["evidence"]
 
 
-@pytest.mark.long("variants", gate=["sim"])
+@pytest.mark.long("containers", gate=["sim"])
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_a_power_loss_reaches_files_outside_volumes(tmp_path, monkeypatch, world):
     """Writes that were not synced are lost; those among installed programs earn no pass."""
@@ -213,7 +213,7 @@ def shop(tmp_path) -> Path:
     return tmp_path / "shop/compose.yaml"
 
 
-@pytest.mark.long("variants", gate=["docker", "sim"])
+@pytest.mark.long("containers", gate=["docker", "sim"])
 @pytest.mark.parametrize("world", ["local", "sim", "docker"])
 def test_the_project_is_the_one_that_compose_would_start(shop, world):
     """It has an override, a profile, a fixed address, a sidecar and mounts that overlap."""
@@ -224,7 +224,7 @@ def test_the_project_is_the_one_that_compose_would_start(shop, world):
     assert seen == ["/all/data/appendonlydir", "PONG", "PONG", "PONG"]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_the_kept_copy_of_such_a_project_replays(shop, tmp_path, monkeypatch):
     """Its folder has another name, and it lacks .env. The store has no password."""
     monkeypatch.setenv("SYNC", "no")
@@ -250,7 +250,7 @@ def test_a_job_that_cannot_start_ends_the_run_with_its_log(tmp_path):
         run(written(tmp_path, ONE_REDIS + job), "sim", "kill", "db")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_a_wrong_password_is_named_long_before_the_timeout(tmp_path):
     """A search would use up its budget, and ask for a larger one."""
     wrong = ONE_REDIS.replace("password: word", "password: other")
@@ -281,7 +281,7 @@ def test_a_job_may_wait_by_restarts_and_need_not_be_declared(tmp_path):
     assert (result.folder / "nodes/job/node.log").read_text().count("second") == 1
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_a_container_that_ends_under_load_is_not_taken_for_a_job(tmp_path):
     """It may be a server that has given up. The file can say what it is."""
     settings = {"silent": "", "job": "job: true", "free": "may_exit: true"}
@@ -377,7 +377,7 @@ def leaks_in(store: Path) -> list[Path]:
     return [file for file in contents if b"DUMMY" in contents[file]]
 
 
-@pytest.mark.long("variants", gate=["sim"])
+@pytest.mark.long("containers", gate=["sim"])
 @pytest.mark.parametrize("world", ["local", "sim", "docker"])
 def test_a_program_that_tells_its_secrets_leaves_none_in_the_store(with_secrets, world):
     """They are in its command, its log, its disk, its messages and its finding."""
@@ -387,7 +387,7 @@ def test_a_program_that_tells_its_secrets_leaves_none_in_the_store(with_secrets,
     assert leaks_in(with_secrets.with_name("store")) == []
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_a_run_that_does_not_start_leaves_no_secret(with_secrets, world):
     """Its error quotes the log."""
@@ -399,7 +399,7 @@ def test_a_run_that_does_not_start_leaves_no_secret(with_secrets, world):
     assert leaks_in(with_secrets.with_name("store")) == []
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_a_replay_with_another_password_has_the_same_cause_and_names_it(with_secrets, monkeypatch):
     """That its log differs is no defect of the simulator."""
     stored = RunFolder(run(with_secrets, "sim", "kill", "db").folder)
@@ -428,7 +428,7 @@ command = ["sh", "-c", "echo no login as $1; exit 3", "--password", "DUMMY-1"]
     assert leaks_in(tmp_path / "store") == []
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 @pytest.mark.parametrize(
     ("call", "keys", "what"),
     [

@@ -129,7 +129,7 @@ def failed_run(folder: Path, program: str, steps: list[str], command: str = "run
     return (folder / "store" / "latest").resolve()
 
 
-@pytest.mark.long("variants", gate=["python-acknowledge", "-g-append_to_log"])
+@pytest.mark.long("simulator", gate=["python-acknowledge", "-g-append_to_log"])
 @pytest.mark.parametrize("function", STEPS)
 @pytest.mark.parametrize("program", ["python", "-g"])
 def test_a_search_names_the_line_of_the_armed_call(tmp_path, capsys, program, function):
@@ -144,7 +144,7 @@ def test_a_search_names_the_line_of_the_armed_call(tmp_path, capsys, program, fu
     assert "hunter2" not in (run / EXPLANATION_FILE).read_text()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_replay_suggests_the_same_crash_as_its_run(tmp_path, capsys):
     """Of two crashes, both name that of the story."""
     steps = [*STEPS["acknowledge"], "restore n1", "sleep 200", *STEPS["append_to_log"]]
@@ -157,7 +157,7 @@ def test_a_replay_suggests_the_same_crash_as_its_run(tmp_path, capsys):
     assert suggestion.findall(capsys.readouterr().out) == first != []
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_stripped_program_is_told_how_to_get_lines(tmp_path):
     """No function is guessed from a symbol nearby."""
     [stack] = read_explanation(failed_run(tmp_path, "-s", STEPS["acknowledge"])).stacks
@@ -166,7 +166,7 @@ def test_a_stripped_program_is_told_how_to_get_lines(tmp_path):
     assert stack.why_missing.startswith("server has no debug information")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 @pytest.mark.parametrize("function", STEPS)
 def test_the_suggested_command_stops_at_the_armed_call(tmp_path, capsys, function):
     """py-spy shows the thread inside that call."""
@@ -184,7 +184,7 @@ def test_the_suggested_command_stops_at_the_armed_call(tmp_path, capsys, functio
     assert stopped.summary["identical"]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_replay_adds_the_stacks_and_shrinking_blames_only_the_needed_fault(tmp_path):
     """The pause before the crash has no part in the loss."""
     steps = ["pause n1", "sleep 20", "restore n1", *STEPS["append_to_log"]]

@@ -156,7 +156,7 @@ def test_a_bug_in_a_compose_file_is_found_and_replayed_without_the_files_of_the_
     assert "1 of 1 repeats failed again" in command("replay", result.folder, "--times", 1).stdout
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 @pytest.mark.parametrize("world", WORLDS)
 def test_a_container_that_changes_a_file_beside_its_disk_gets_no_states(composed, tmp_path, world):
     """Its name is that of a configuration."""
@@ -181,7 +181,7 @@ def test_the_compose_file_of_etcd_passes_its_states(tmp_path, require, world):
     assert counts["gaps"] == []
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 @pytest.mark.parametrize("world", WORLDS)
 def test_a_state_has_the_folder_the_owners_and_the_address_of_its_moment(tmp_path, world):
     """Each of the restarts rewrites the configuration."""
@@ -201,7 +201,7 @@ def test_a_state_has_the_folder_the_owners_and_the_address_of_its_moment(tmp_pat
     assert str(tmp_path) not in Path("/proc/self/mountinfo").read_text()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_a_log_in_the_folder_of_a_node_is_rebuilt_and_named_as_a_gap(tmp_path):
     """No power loss reaches it, so the disk control denies the pass."""
     system = ROOT / HABITS / "system.py"
@@ -234,7 +234,7 @@ def test_only_a_life_is_explored_in_docker():
     assert "--world needs --system and --phase life" in done.stderr
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_the_recording_of_containers_ends_at_a_change_of_members(composed, tmp_path):
     """The wiped disk gets the files of its image again."""
     system = composed("Server")

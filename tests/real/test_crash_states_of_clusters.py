@@ -192,7 +192,7 @@ def test_without_local_state_the_history_shows_writes_that_a_power_loss_takes(tm
     assert result.data["crash_state"]["loss"] == "power loss"
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_a_state_has_the_prepared_files_the_paths_and_the_notes_of_its_recording(tmp_path):
     """`prepare` is not called again."""
     system = subclass(
@@ -208,7 +208,7 @@ def test_a_state_has_the_prepared_files_the_paths_and_the_notes_of_its_recording
     assert states_of(UNDER_LOAD, tmp_path / "store", system=system).valid is True
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_a_store_with_files_beside_its_disk_gets_no_states(tmp_path):
     """They would lack its data."""
     system = subclass(
@@ -259,7 +259,7 @@ def test_nothing_is_left_of_states_that_are_interrupted(tmp_path, number):
     assert str(tmp_path) not in Path("/proc/self/mountinfo").read_text()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_states_that_end_in_an_exception_make_an_exploration_unknown_and_keep_a_run(tmp_path):
     """Its traceback names the hook."""
     system = subclass(
@@ -279,7 +279,7 @@ def test_states_that_end_in_an_exception_make_an_exploration_unknown_and_keep_a_
     assert "in environment" in Path(found["run"], "error.txt").read_text()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_a_reproducer_whose_states_all_have_an_accepted_cause_is_no_evidence(tmp_path):
     """It has their sighting, and not the tick of a stage that has passed."""
     system = subclass(
@@ -351,7 +351,7 @@ def test_a_store_that_dies_of_zeros_fails_at_a_partial_loss(tmp_path):
     assert result.data["crash_state"]["loss"] == "partial loss"
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_a_second_life_whose_maintenance_works_at_no_node_proves_nothing(tmp_path):
     """The recording of this stage has no maintenance."""
     system = subclass(

@@ -32,7 +32,7 @@ def episode(*steps):
     return [{"f": "episode", "when": {"kind": "at", "time_s": 0.2}, "value": value}]
 
 
-@pytest.mark.long("variants", gate=["*-sim-kill"])
+@pytest.mark.long("explore", gate=["*-sim-kill"])
 @pytest.mark.parametrize("how", ["kill", "power"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 @pytest.mark.parametrize(("side", "valid"), [("before", True), ("after", False)])
@@ -49,7 +49,7 @@ def test_a_message_arrives_only_if_the_crash_comes_after_it(tmp_path, world, how
     assert valid or step in result.data["evidence"][0]["circumstances"]
 
 
-@pytest.mark.long("variants", gate=["sim"])
+@pytest.mark.long("explore", gate=["sim"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_a_crash_before_an_answer_leaves_the_work_done(tmp_path, world):
     """The client does not learn the outcome of its add, and later reads have the element."""
@@ -68,7 +68,7 @@ def test_a_crash_before_an_answer_leaves_the_work_done(tmp_path, world):
     assert unanswered & {*last_read.value}
 
 
-@pytest.mark.long("variants", gate=["applies again-sim"])
+@pytest.mark.long("explore", gate=["applies again-sim"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 @pytest.mark.parametrize("mistake", ["applies again", "none"])
 def test_the_first_single_crashes_come_at_the_work_among_heartbeats(tmp_path, world, mistake):
@@ -90,7 +90,7 @@ def test_the_first_single_crashes_come_at_the_work_among_heartbeats(tmp_path, wo
     assert done["steps"][2] == "crash-at-send worker-1 kill after store-1 apply 1"
 
 
-@pytest.mark.long("variants", gate=["add-1-sim"])
+@pytest.mark.long("explore", gate=["add-1-sim"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 @pytest.mark.parametrize(("asked", "crashes"), [("add", 1), ("elements", 0)])
 def test_an_answer_is_awaited_by_its_request(tmp_path, world, asked, crashes):
@@ -102,7 +102,7 @@ def test_an_answer_is_awaited_by_its_request(tmp_path, world, asked, crashes):
     assert result.data["facts"]["episodes"].get("crashes at messages", 0) == crashes
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 @pytest.mark.parametrize("system", MISTAKES)
 def test_a_seed_learns_the_message_that_shows_a_bug(tmp_path, system):
     """The run replays exactly, and the program without the bug passes the same seed."""

@@ -24,7 +24,7 @@ ROOT = Path(__file__).parents[2]
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("reference")
 def test_a_life_cycle_on_processes_leaves_no_secret(tmp_path):
     """Both cutovers under kills and power losses; then no file of the run has a key or one of the
     last values.

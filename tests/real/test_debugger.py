@@ -118,7 +118,7 @@ def printed(*words: object) -> str:
     return done.stdout + done.stderr
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_gdb_shows_all_threads_of_redis_to_a_user_without_root(require, redis_run) -> None:
     """The printed command does it, twice, and Enter ends the node."""
     require("gdb", "shows the stacks")
@@ -138,7 +138,7 @@ def test_gdb_shows_all_threads_of_redis_to_a_user_without_root(require, redis_ru
         assert (session.command.returncode, session.ended()) == (0, True)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_py_spy_shows_a_wrapped_python_node_before_the_call_of_a_time(python_run, capsys) -> None:
     """The time is that of a write in the trace, which is not made; Ctrl-C ends the node."""
     main(["replay", str(python_run), "--calls", "n1", "--json", "--quiet"])
@@ -156,7 +156,7 @@ def test_py_spy_shows_a_wrapped_python_node_before_the_call_of_a_time(python_run
         assert (session.command.wait(), session.ended()) == (0, True)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_nothing_is_left_of_a_killed_command(redis_run) -> None:
     """The node ends also after ``kill -9``."""
     with debugging(redis_run, "0.1s") as session:
@@ -165,7 +165,7 @@ def test_nothing_is_left_of_a_killed_command(redis_run) -> None:
         assert session.ended(60)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 @pytest.mark.parametrize("redirection", ["</dev/null", "<&-"])
 def test_without_input_the_node_stays_until_a_signal(redis_run, redirection: str) -> None:
     """The command says how to end it."""
@@ -179,7 +179,7 @@ def test_without_input_the_node_stays_until_a_signal(redis_run, redirection: str
         assert (session.command.wait(), session.ended()) == (0, True)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_node_that_is_down_is_refused_with_its_last_moment(redis_run, capsys) -> None:
     """At that moment it can be stopped; the end of the input then ends it."""
     assert main(["replay", str(redis_run), "--until", "0.6s", "--debug", "n1"]) == 254

@@ -33,7 +33,7 @@ def run(workload, store, outside="", fault=POWER_LOSS, habit="", *, elsewhere=""
     return reprise.run(workload, store=store, faults=faults, options=options, **SHORT | settings)
 
 
-@pytest.mark.long("variants", gate=["set", "jobs"])
+@pytest.mark.long("disks", gate=["set", "jobs"])
 @pytest.mark.parametrize("workload", WRITES)
 def test_records_beside_the_disk_earn_no_pass(workload, tmp_path):
     """The same store passes with its records on the disk, and its control leaves nothing."""
@@ -45,7 +45,7 @@ def test_records_beside_the_disk_earn_no_pass(workload, tmp_path):
     assert not (inside.folder / "disk-control").exists()
 
 
-@pytest.mark.long("variants", gate=["local"])
+@pytest.mark.long("disks", gate=["local"])
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_one_workload_with_its_records_elsewhere_is_enough(world, tmp_path):
     """All other data of the joint run goes with the disks."""
@@ -57,7 +57,7 @@ def test_one_workload_with_its_records_elsewhere_is_enough(world, tmp_path):
     assert "answered counter/read with" in result.findings[0]["what"]
 
 
-@pytest.mark.long("variants", gate=["set-sim"])
+@pytest.mark.long("disks", gate=["set-sim"])
 @pytest.mark.parametrize("world", ["local", "sim"])
 @pytest.mark.parametrize("workload", ["set", "jobs"])
 def test_an_index_on_the_disk_is_not_enough(workload, world, tmp_path):
@@ -88,7 +88,7 @@ def test_a_file_that_cannot_be_put_back_is_named(tmp_path):
     assert f"the load has changed {tmp_path / 'log'}" in result.findings[0]["what"]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("disks")
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_every_workload_passes_its_own_ending_beside_a_file_that_no_start_needs(world, tmp_path):
     """The control puts that file back, and all checkers of data judge what follows."""
@@ -99,7 +99,7 @@ def test_every_workload_passes_its_own_ending_beside_a_file_that_no_start_needs(
     assert result.valid is True, result.findings
 
 
-@pytest.mark.long("variants", gate=["moves-at-start-sim", "moves-later-sim"])
+@pytest.mark.long("disks", gate=["moves-at-start-sim", "moves-later-sim"])
 @pytest.mark.parametrize("world", ["local", "sim"])
 @pytest.mark.parametrize("habit", ["moves-at-start", "moves-later"])
 def test_records_that_leave_the_disk_later_earn_no_pass(habit, world, tmp_path):
@@ -139,7 +139,7 @@ def test_a_search_has_one_control_for_all_its_seeds(option, code, tmp_path, caps
     assert summary["disk_control_s"] > 0
 
 
-@pytest.mark.long("variants", gate=["load"])
+@pytest.mark.long("disks", gate=["load"])
 @pytest.mark.parametrize("phase", ["load", "cluster"])
 def test_no_exploration_passes_with_the_records_elsewhere(phase, tmp_path, capsys):
     """Its crashes can take nothing from them."""

@@ -121,7 +121,7 @@ def test_every_fault_takes_effect_in_containers(tmp_path: Path) -> None:
     world.run(main())
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_a_missing_fsync_is_found_in_containers(tmp_path: Path, require: Any) -> None:
     """Nothing need be lost: the ledger of the disk shows that the node's claim is false."""
     require("fuse", "mounts disks that lose power")

@@ -178,7 +178,7 @@ def test_the_kernel_reports_the_exit_code_of_another_process(script, code):
     assert exit_code_of(descriptor) is None
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_clients_are_cut_off_and_peers_are_not(tmp_path):
     """A node that clients cannot reach keeps its place among its peers; packets were dropped;
     healed, it answers.
@@ -279,7 +279,7 @@ def test_a_mounted_disk_loses_power_under_a_container(tmp_path, require):
     assert list(data.iterdir())
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_two_worlds_run_side_by_side(tmp_path, client):
     """A world that starts leaves another one of a living harness alone: subnets, names and cuts are
     its own.
@@ -303,7 +303,7 @@ def test_two_worlds_run_side_by_side(tmp_path, client):
     assert left_of(client, first._cluster) + left_of(client, second._cluster) == []
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_a_cluster_that_does_not_come_up_says_why_and_leaves_nothing(tmp_path, client):
     """`up` names the node and shows the tail of its log."""
     parts = ("cluster.nowhere", "Parts")

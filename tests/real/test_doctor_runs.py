@@ -80,7 +80,7 @@ def test_every_way_in_works_here_and_nothing_stays(require, tmp_path: Path) -> N
     assert images_of_probes() <= images_before
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, 130), (signal.SIGKILL, -9)])
 def test_an_interrupted_doctor_leaves_nothing(tmp_path: Path, number: int, code: int) -> None:
     """The signal comes while a disk is mounted."""

@@ -61,7 +61,7 @@ def results_of(folder, world, steps=STEPS, **options):
     return RunFolder(result.folder).read_results()
 
 
-@pytest.mark.long("variants", gate=["sim"])
+@pytest.mark.long("runs", gate=["sim"])
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_faults_that_reach_nothing_earn_no_pass(tmp_path, world):
     """The client asks no node, and only n1 and n2 talk."""

@@ -85,7 +85,7 @@ def test_a_stuck_worker_is_judged_before_the_next_entry_restarts_it(tmp_path):
     assert result.data["facts"]["episodes"]["episodes"] == 1
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_run_ends_soon_after_a_job_has_taken_effect_twice(tmp_path):
     """It does not sit out the long pause, nor watch for late effects."""
     result = run(tmp_path, "commit-retry", "yes", "system: long pause", ends_early=True)
@@ -94,7 +94,7 @@ def test_a_run_ends_soon_after_a_job_has_taken_effect_twice(tmp_path):
     assert result.data["duration_ns"] - result.data["evidence"][0]["time_ns"] < 4e9
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_an_entry_is_cut_short_when_the_time_is_used_up(tmp_path):
     """It does not count as done."""
     system = str(KNOWN / "shop_system.py")
@@ -107,7 +107,7 @@ def test_an_entry_is_cut_short_when_the_time_is_used_up(tmp_path):
     assert "everyday_faults_done" not in result.data["facts"]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_run_that_is_cut_off_says_which_jobs_are_overdue(tmp_path, capsys):
     """The budget ends while it waits for them."""
     # This design leaves its jobs to a worker, which this system does not have.
@@ -130,7 +130,7 @@ def test_a_run_that_is_cut_off_says_which_jobs_are_overdue(tmp_path, capsys):
     assert "s after the acknowledgement" in what
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_each_node_leads_before_the_closing_crash(tmp_path, require):
     """The node that leads already needs no election."""
     require("etcd", "has a leader")

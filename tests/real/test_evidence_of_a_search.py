@@ -43,7 +43,7 @@ def test_one_seed_is_followed_by_the_kinds_of_fault_that_it_lacked(tmp_path, cap
     assert found["facts"]["faults_struck"].keys() >= {"kill", "pause", "cut", "cut-clients"}
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_setting_that_moves_the_records_off_the_disk_gets_its_own_control(tmp_path, capsys):
     """Only one of two seeds draws it."""
     body = 'draws = {"outside": ("", "add")}'

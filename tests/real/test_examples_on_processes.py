@@ -23,7 +23,7 @@ def test_an_equal_epoch_replay_on_processes_changes_nothing(tmp_path):
     assert dump.value["disks"][hit.node]["groups"]["0"]["store"]["applied"] < hit.index
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("reference")
 def test_a_replay_after_a_power_loss_of_all_processes_changes_nothing(tmp_path):
     """Every node loses its power at the crash point, and rebuilds its store."""
     run_replay_variant(("snapshot", "power", "all", False), tmp_path)

@@ -10,7 +10,7 @@ from real_examples import TIME_LIMIT_S, run_example, run_replay_variant, run_sce
 
 from reprise.cluster.trace import Halted, HitPoint
 
-pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("variants")]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("reference")]
 
 SETTINGS = [*[("local", mode) for mode in MODES], ("docker", "data")]
 WORLDS = ["local", "docker"]

@@ -114,7 +114,7 @@ def test_a_compiled_program_gets_its_lines_and_does_not_buffer(tmp_path):
     assert found["causes"][0]["symptom"] == "exit code 3"
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 @pytest.mark.parametrize(
     ("rule", "code"), [("ext4", 1), ("ext4 --no-zeros", 0), ("posix --no-zeros", 1)]
 )
@@ -140,7 +140,7 @@ def test_the_folder_itself_stays_and_keeps_its_mode(tmp_path):
     assert (found["code"], found["operations"]) == (0, 2)
 
 
-@pytest.mark.long("variants", gate=["what a killed run has not*"])
+@pytest.mark.long("explore", gate=["what a killed run has not*"])
 @pytest.mark.parametrize(
     ("code", "steps", "more"),
     [
@@ -271,7 +271,7 @@ def log_program(*, repairs=True, retries=False, size=5000):
     return run, check, lambda data: (data / "log").touch()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_a_second_crash_finds_what_recovery_has_not_repaired(explore):
     """One crash shows nothing."""
     assert explore(*log_program(repairs=False))["valid"] is True
@@ -297,7 +297,7 @@ def test_a_sync_that_is_tried_again_loses_its_data(explore):
     assert (stopping["valid"], stopping["error_runs"]) == (True, 12)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 @pytest.mark.parametrize(("synchronous", "valid"), [("FULL", True), ("NORMAL", False)])
 def test_sqlite_keeps_what_its_manual_promises(explore, synchronous, valid):
     """With a write-ahead log, a commit is durable only with FULL."""
@@ -346,7 +346,7 @@ def test_a_failure_in_the_creation_is_marked(explore):
     assert "also accepts an empty disk" in found["remarks"][0]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_a_check_that_hangs_has_failed(explore, monkeypatch):
     """Its process is ended."""
     monkeypatch.setattr(first_run, "HANG_MIN_S", 2.0)
@@ -377,7 +377,7 @@ def test_output_that_comes_only_at_the_exit_proves_nothing(tmp_path):
     assert "all output came after" in found["unknown"][0]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_a_budget_that_ends_too_soon_is_unknown(explore, tmp_path):
     """After the recording, each check takes a good part of it."""
     run, check, prepare = log_program()
@@ -402,7 +402,7 @@ WRITES = "echo a > {data}/db; echo done; sync"
 
 
 @pytest.mark.long(
-    "variants", gate=["words0---run fails without any*", "words5---check fails without*"]
+    "explore", gate=["words0---run fails without any*", "words5---check fails without*"]
 )
 @pytest.mark.parametrize(
     ("words", "line"),
@@ -519,7 +519,7 @@ def pytest_in(folder):
     return subprocess.run(words, cwd=folder, capture_output=True, text=True, check=False)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_the_test_in_the_guide_passes(tmp_path):
     """As it stands there, with time for a busy machine."""
     guide = (ROOT / "docs" / "crash-states.md").read_text()

@@ -125,7 +125,7 @@ def test_a_harmless_change_passes_although_the_base_has_a_bug(checkout):
     assert "on the base" in states.values()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("nights")
 def test_a_harmless_change_passes_with_clean_runs_of_the_fixed_bug(checkout):
     """The base branch has moved on to a bug that the change does not have."""
     branch = checkout.commit("Later on the base", REPLAYS)
@@ -138,7 +138,7 @@ def test_a_harmless_change_passes_with_clean_runs_of_the_fixed_bug(checkout):
     assert result["base"]["id"] == checkout.base
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("nights")
 def test_a_new_bug_is_named_with_its_hunk(checkout):
     """A later commit of the change is harmless."""
     checkout.commit("Guilty", REFUSES, HARMLESS[0])
@@ -152,7 +152,7 @@ def test_a_new_bug_is_named_with_its_hunk(checkout):
     assert REFUSES[1].strip() in line
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("nights")
 def test_a_base_that_does_not_build_is_unknown(checkout):
     """The failure may be that of the base, or not."""
     base = checkout.commit("Broken", ("= 5381", "= = 5381"))
@@ -164,7 +164,7 @@ def test_a_base_that_does_not_build_is_unknown(checkout):
     assert "does not build" in result["checks"][0]["words"]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("nights")
 def test_a_guard_without_the_memory_does_not_pass(checkout, tmp_path):
     """It has tested no past bug."""
     code, result, _ = guard(checkout, checkout.base, tmp_path)
@@ -172,7 +172,7 @@ def test_a_guard_without_the_memory_does_not_pass(checkout, tmp_path):
     assert (code, result["checks"][0]["name"]) == (2, "memory")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("nights")
 def test_an_open_bug_that_ends_each_run_neither_fails_a_change_nor_hides_a_return(
     checkout, tmp_path, monkeypatch
 ):

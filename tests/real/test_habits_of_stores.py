@@ -33,7 +33,7 @@ def run(store, habit, steps=(), workload="register", **options):
     ).data
 
 
-@pytest.mark.long("variants", gate=["LeaderReads"])
+@pytest.mark.long("explore", gate=["LeaderReads"])
 @pytest.mark.parametrize("habit", ["ShortKeys", "LeaderOnly", "LeaderReads"])
 def test_a_correct_habit_causes_no_alarm_and_no_long_wait(tmp_path, habit):
     """The time is simulated."""
@@ -43,7 +43,7 @@ def test_a_correct_habit_causes_no_alarm_and_no_long_wait(tmp_path, habit):
     assert results["duration_ns"] < 15e9
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 @pytest.mark.parametrize(("timeout_s", "kills"), [(3, 1), (12, 0)])
 def test_a_clean_stop_gets_the_time_that_the_system_names(tmp_path, timeout_s, kills):
     """This one takes 9.5 s."""
@@ -69,7 +69,7 @@ def test_a_finding_says_what_became_of_the_replica(tmp_path, habit, steps, words
     assert [word for word in words if word not in found["circumstances"]] == []
 
 
-@pytest.mark.long("variants", gate=["WaitsForAll"])
+@pytest.mark.long("explore", gate=["WaitsForAll"])
 @pytest.mark.parametrize("habit", ["Server", "WaitsForAll"])
 def test_its_entry_shows_a_node_that_waits_for_all_its_peers(tmp_path, habit):
     """The correct store earns the tick."""
@@ -107,7 +107,7 @@ def with_its_needs(habit):
     return pytest.param(habit, marks=pytest.mark.skipif(lacks_root, reason="needs root"))
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 @pytest.mark.parametrize("habit", [*map(with_its_needs, [*SUITE["HABITS"], "All"])])
 def test_the_correct_store_passes_crash_states_with_each_habit(tmp_path, habit):
     """Only what the habit rules out is missing, and no state waits until its time is over. A log

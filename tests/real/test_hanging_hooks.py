@@ -177,7 +177,7 @@ def test_the_table_has_every_hook():
     assert sorted(WAYS) == HOOKS
 
 
-@pytest.mark.long("variants", gate=["setup", "command", "recover", "ready", "repair"])
+@pytest.mark.long("runs", gate=["setup", "command", "recover", "ready", "repair"])
 @pytest.mark.parametrize("name", WAYS)
 def test_a_hook_that_hangs_is_named_at_its_limit(tmp_path, released, monkeypatch, capsys, name):
     """That is the error of the run, the reason why a node does not serve, or a line of progress."""
@@ -209,7 +209,7 @@ async def ignores_cancellation(*_):
             await asyncio.sleep(600)
 
 
-@pytest.mark.long("variants", gate=["blocks_the_loop"])
+@pytest.mark.long("runs", gate=["blocks_the_loop"])
 @pytest.mark.parametrize("hook", [awaits, blocks_the_loop, ignores_cancellation])
 @pytest.mark.usefixtures("released")
 def test_a_coroutine_ends_however_it_hangs(tmp_path, hook):
@@ -217,7 +217,7 @@ def test_a_coroutine_ends_however_it_hangs(tmp_path, hook):
     assert "setup has not returned within" in outcome(tmp_path, nothing_more, setup=hook)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.usefixtures("released")
 def test_an_operation_that_blocks_the_event_loop_is_named(tmp_path):
     """No fault could be undone meanwhile, so it would wait for ever."""
@@ -231,7 +231,7 @@ def test_an_operation_that_blocks_the_event_loop_is_named(tmp_path):
     assert message.startswith("the client's read at n2 has not returned within")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.usefixtures("released")
 def test_slow_hooks_pass_although_they_take_longer_than_a_start(tmp_path):
     """Nodes are prepared in turn, and each has the whole limit."""
@@ -257,7 +257,7 @@ def stuck_system(folder: Path, line: str) -> list[str]:
     return [f"--system={file}", f"--store={folder / 'store'}", "--quiet"]
 
 
-@pytest.mark.long("variants", gate=["run --world sim-await*"])
+@pytest.mark.long("runs", gate=["run --world sim-await*"])
 @pytest.mark.parametrize(
     ("command", "line"),
     [
@@ -279,7 +279,7 @@ def test_a_command_names_the_hook_and_keeps_the_logs(tmp_path, monkeypatch, caps
     assert Path(errors.rpartition("logs of all nodes: ")[2].strip(), "n1/node.log").exists()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_command_of_a_description_in_toml_has_the_limit_of_its_hook(tmp_path, released, capsys):
     """The command is ended with the run."""
     file = tmp_path / "stuck.toml"

@@ -78,7 +78,7 @@ def test_a_failure_is_shown_checked_and_replayed() -> None:
     assert main(["replay", run]) == 0
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(("flaw", "first"), [("none", ALL), ("one-table", "set")])
 def test_a_search_keeps_apart_what_collides(flaw: str, first: str, capsys) -> None:
     """A client whose `elements` also lists what `write` has stored gets no false alarm. The trial

@@ -95,7 +95,7 @@ def wait_until_empty(left):
         time.sleep(0.2)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_rules_are_removed_also_if_the_journal_is_lost(journals, left):
     """They end with the containers, which are found by their labels."""
     (journal,) = journals.glob("*/changes/*.json")

@@ -91,7 +91,7 @@ def listed(fault: str) -> dict:
     return {"nemesis": ["episodes"], "drawn": drawn, "time_limit_s": 60.0}
 
 
-@pytest.mark.long("variants", gate=["sim", "local"])
+@pytest.mark.long("runs", gate=["sim", "local"])
 @pytest.mark.parametrize("world", ["sim", "local", "docker", "ssh"])
 def test_a_held_connection_delivers_after_newer_ones(tmp_path, monkeypatch, require, world):
     """Its sender has closed it by then. The node that only answers gets nothing so large."""

@@ -47,7 +47,7 @@ def test_a_member_is_replaced_while_another_crashes(given):
     assert result.data["facts"]["episodes"]["members removed"] == 1
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_a_member_that_crashes_while_it_joins_is_found(given):
     """It may give up with an error then, but not die of a signal."""
     result = reprise.run(scenario=REPLACEMENT, options={"mistake": "crash at joining"}, **given)
@@ -57,7 +57,7 @@ def test_a_member_that_crashes_while_it_joins_is_found(given):
     assert result.data["facts"]["error_exits"] == 1
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_a_member_that_joins_without_data_is_found(given):
     """By an episode that a search draws; kills alone lose nothing here."""
     scope = Scope(nodes=("n1", "n2", "n3"), verbs=("kill", "remove"), tells_leader=False)

@@ -73,7 +73,7 @@ def test_all_clocks_of_a_slowed_run_keep_the_same_pace(tmp_path, monkeypatch):
     assert lab.trace()[-1].at_ns <= lab.now_ns()
 
 
-@pytest.mark.long("variants", gate=["kill"])
+@pytest.mark.long("reference", gate=["kill"])
 @pytest.mark.parametrize("action", ["kill", "power"])
 def test_an_armed_crash_point_ends_the_node_there(tmp_path, action):
     """The point strikes where it is named: the row is durable, the outcome is unknown, the replay
@@ -145,7 +145,7 @@ def test_a_reply_before_a_crash_point_reaches_the_client(tmp_path):
     in_lab(Lab(tmp_path / "run"), scenario)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("reference")
 def test_a_crash_point_armed_on_a_dead_node_strikes_at_its_next_start(tmp_path):
     """Orders for a node that is down hold from its next start on, recovery included, and only for
     that process.
@@ -199,7 +199,7 @@ def test_a_rollback_halts_twice_with_the_same_message(tmp_path):
     assert '"error_class":"LocalEpochRollback"' in halts[0].message.replace(" ", "")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("reference")
 def test_a_cut_holds_for_a_node_that_starts_in_it(tmp_path):
     """A node restarted while it is cut off learns nothing until the cut is healed."""
 

@@ -59,7 +59,7 @@ def test_a_lost_rename_is_named_and_an_innocent_file_is_not(tmp_path):
     assert losses_that_matter(failed, RunFolder(found.folder), until=0) == "", "the budget is over"
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_failure_that_needs_zeros_says_so_and_is_gone_without_them(tmp_path):
     """The server syncs the folder, but not the file that replaces its log."""
     system = write_project(tmp_path)

@@ -86,7 +86,7 @@ def test_a_node_that_reports_wrongly_is_caught(*, module, right, wrong, finding,
     assert finding in output
 
 
-@pytest.mark.long("variants", gate=["mounting fails"])
+@pytest.mark.long("reference", gate=["mounting fails"])
 @pytest.mark.parametrize("has_program", [False, True], ids=["no fusermount3", "mounting fails"])
 def test_without_mounted_disks_the_ticks_say_what_was_taken_on_trust(has_program, tmp_path):
     """The run goes on with plain folders."""

@@ -35,7 +35,7 @@ def lint():
     return subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_lint_needs_no_iptables(replace_program, require):
     """It loses replies with nft, which every run in real time needs."""
     require("redis", "has the client")

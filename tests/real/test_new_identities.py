@@ -24,7 +24,7 @@ def seen_in(result):
     return (result.folder / "history.jsonl").read_text()
 
 
-@pytest.mark.long("variants", gate=["*restore*"])
+@pytest.mark.long("runs", gate=["*restore*"])
 @pytest.mark.parametrize("entry", [NEW_MEMBER, SNAPSHOT, RESTORE])
 def test_the_correct_store_passes_under_new_names_and_addresses(tmp_path, entry):
     """Its servers end unless their machines really have these."""
@@ -35,7 +35,7 @@ def test_the_correct_store_passes_under_new_names_and_addresses(tmp_path, entry)
     assert result.facts["member_comparisons_after_changes"] > 0
 
 
-@pytest.mark.long("variants", gate=["local"])
+@pytest.mark.long("runs", gate=["local"])
 @pytest.mark.parametrize("world", ["sim", "local", "docker"])
 def test_a_partition_hits_a_new_member_at_its_new_address(tmp_path, require, world):
     """It leads, so the others elect another leader only if they are cut off from it."""
@@ -102,7 +102,7 @@ def test_nodes_that_agree_on_a_removed_member_are_caught(tmp_path):
     assert "is no member any more" in (result.folder / "report.html").read_text()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_method_members_that_serves_something_else_is_no_finding(tmp_path):
     """It earns no tick either."""
     client = "made = super().client(node); made.members = lambda: [node.number]; return made"

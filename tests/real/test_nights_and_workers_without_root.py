@@ -36,7 +36,7 @@ def reprise(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("nights")
 @pytest.mark.second_python
 def test_a_local_scheduler_needs_no_root(tmp_path: Path) -> None:
     """The worker sends its run, which is unpacked into the store."""

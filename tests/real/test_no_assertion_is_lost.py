@@ -62,7 +62,7 @@ def failed(result: reprise.Result) -> dict[str, int]:
     return {finding["what"]: finding["time_ns"] for finding in evidence}
 
 
-@pytest.mark.long("variants", gate=["local"])
+@pytest.mark.long("runs", gate=["local"])
 @pytest.mark.parametrize("world", ["local", "sim", "docker", "ssh"])
 def test_only_a_broken_disk_excuses_an_assertion(world, tmp_path, require, monkeypatch) -> None:
     """The node fails assertions before its disk is full, meanwhile, and at its next start."""
@@ -90,7 +90,7 @@ def test_only_a_broken_disk_excuses_an_assertion(world, tmp_path, require, monke
         assert failed(again) == failed(result)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_a_broken_disk_excuses_no_earlier_panic_and_hides_no_later_one(world, tmp_path) -> None:
     """The first process goes on after its panic, and logs many more when its disk is full."""

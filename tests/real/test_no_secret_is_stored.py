@@ -184,7 +184,7 @@ def project(request, tmp_path):
     return Project(tmp_path, Random(request.node.name))
 
 
-@pytest.mark.long("variants", gate=["first"])
+@pytest.mark.long("runs", gate=["first"])
 def test_a_night_stores_no_secret(project):
     """That covers its build, its run with the pages, and its memory."""
     project.call(REPRISE, "nightly", "plan.toml")
@@ -217,7 +217,7 @@ def test_a_night_stores_no_password_of_its_plan_or_of_a_configuration(tmp_path):
     assert "password = ***" in project.stored("node.log").read_text()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_simulation_stores_no_secret_and_is_the_same_in_another_shell(project):
     """Its nodes read a file of variables."""
     project.call(REPRISE, *RUN, "--world=sim")
@@ -232,7 +232,7 @@ def test_a_simulation_stores_no_secret_and_is_the_same_in_another_shell(project)
     assert "panic: refused" in project.stored("report.html").read_text()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("world", ["docker", "ssh"])
 def test_a_run_in_containers_or_on_hosts_stores_no_secret(tmp_path, world):
     """Its logs and disks reach the store in other ways."""
@@ -255,7 +255,7 @@ def test_a_run_in_containers_or_on_hosts_stores_no_secret(tmp_path, world):
     assert "panic: refused" in project.stored("report.html").read_text()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_bisection_stores_no_secret(project):
     """Each commit is built and run."""
     git = ("git", "-c", "user.name=a", "-c", "user.email=a@example.invalid")
@@ -277,7 +277,7 @@ def test_a_bisection_stores_no_secret(project):
     assert f"listed: {LISTED}" in project.stored("?" * 12 + ".log").read_text()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_an_exploration_stores_no_secret_and_replays(project):
     """Its check has a secret in its command, which a replay takes from the shell again."""
     name, value = next(iter(project.shell.items()))
@@ -294,7 +294,7 @@ def test_an_exploration_stores_no_secret_and_replays(project):
     assert f"needs ${name}" in project.call(REPRISE, "replay", project.stored("cause-1"), code=254)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_the_exploration_of_a_node_stores_no_secret(project):
     """It starts the node without a world."""
     project.call(REPRISE, "explore", "--system", "./app/talker.py")

@@ -66,7 +66,7 @@ def words(tmp_path: Path) -> list[str]:
     return [*map(str, ["run", *files, "--seed", 0, "--json", "--store", tmp_path / "store"])]
 
 
-@pytest.mark.long("variants", gate=["local"])
+@pytest.mark.long("explore", gate=["local"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_a_crash_at_such_a_file_is_hit_and_shown(require, words, capsys, world: str) -> None:
     """The pattern has the name as it is shown; console, history and page are plain text."""
@@ -82,7 +82,7 @@ def test_a_crash_at_such_a_file_is_hit_and_shown(require, words, capsys, world: 
     assert not CONTROL.search(console + history + page)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_the_trace_of_calls_has_one_line_for_each(words, capsys) -> None:
     """It shows the name in paths and beside descriptors."""
     main([*words, "--world", "sim"])
@@ -96,7 +96,7 @@ def test_the_trace_of_calls_has_one_line_for_each(words, capsys) -> None:
     assert all(re.match(r"(start\+)?[\d.]+ n1 ", line) for line in calls.splitlines())
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("explore")
 def test_a_store_whose_name_is_not_utf8_is_the_mistake_of_the_user(words, tmp_path) -> None:
     """One line names it."""
     reprise = [sys.executable, "-P", Path(__file__).parents[2] / "commands/cli/__main__.py"]

@@ -32,7 +32,7 @@ def bugs(tmp_path, monkeypatch):
     return (tmp_path / "bugs").write_text
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_the_headline_is_shrunk_and_tested(bugs, tmp_path):
     """The wrong answer comes earlier than the loss, and needs fewer operations."""
     bugs("junk lose")
@@ -49,7 +49,7 @@ def test_the_headline_is_shrunk_and_tested(bugs, tmp_path):
         test["test_the_failure_is_gone"](tmp_path / "again")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_replay_tells_one_refusal_to_start_from_another(bugs):
     """That the node does not come back, and that nothing serves, are no further causes."""
     bugs("index torn")

@@ -58,7 +58,7 @@ def flood(megabytes: int) -> str:
     return f'{sys.executable} -Sc "{FLOOD.format(megabytes)}"'
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_simulation_does_not_keep_a_huge_log_in_memory(system, tmp_path):
     """Neither the supervisor nor the file system in memory holds it; the stored log is whole."""
     file = system(f"{flood(150)}; stat -c ' %b' ../node.log; {REDIS}", log_errors=[])
@@ -72,7 +72,7 @@ def test_a_simulation_does_not_keep_a_huge_log_in_memory(system, tmp_path):
     assert ending.memory_bytes < 140 << 20
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_an_error_in_the_middle_of_a_huge_simulated_log_is_found(system, run):
     """The run that failed keeps all of the log."""
     script = f"{flood(3)}; echo; echo 'panic: in the middle'; {flood(20)}; {REDIS}"

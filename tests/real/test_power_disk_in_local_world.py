@@ -40,7 +40,7 @@ def _fuse(require):
     require("fuse", "lets any program lose its power")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("disks")
 def test_nodes_keep_what_they_acknowledged(tmp_path):
     """After all nodes lost power, every acknowledged put is there; the run folder holds the disks
     like any other.
@@ -76,7 +76,7 @@ def test_nodes_keep_what_they_acknowledged(tmp_path):
         assert (folder / "data" / "LOCK").exists()
 
 
-@pytest.mark.long("variants", gate=["wal.after_write_before_fsync-False"])
+@pytest.mark.long("disks", gate=["wal.after_write_before_fsync-False"])
 @pytest.mark.parametrize(
     ("point", "survives"),
     [("wal.after_write_before_fsync", False), ("wal.after_fsync", True)],
@@ -146,7 +146,7 @@ def test_a_failed_fsync_ends_the_node(tmp_path):
     in_lab(MountedLab(tmp_path / "run", **ALONE), scenario)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("disks")
 def test_a_node_whose_disk_is_too_small_ends_and_comes_back_with_more_space(tmp_path):
     """The node ends, the others go on, and with more space it holds what they acknowledged."""
 
@@ -172,7 +172,7 @@ def test_a_node_whose_disk_is_too_small_ends_and_comes_back_with_more_space(tmp_
     in_lab(MountedLab(tmp_path / "run"), scenario)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("disks")
 def test_the_disk_holds_what_its_ledger_says(tmp_path):
     """The power goes at a sample of the crash points; the long tier has all of them."""
     options = MountedLab.options

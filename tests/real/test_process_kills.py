@@ -38,7 +38,7 @@ async def kill_twice(hosts):
     return child.name[:6], host.children(), host.is_running
 
 
-@pytest.mark.long("variants", gate=["sim"])
+@pytest.mark.long("runs", gate=["sim"])
 @pytest.mark.parametrize("world", ["sim", "local", "docker"])
 def test_only_the_child_of_the_program_under_its_wrappers_is_killed(world, tmp_path, require):
     """Its parent sees the signal, and then nothing is left to kill."""
@@ -102,7 +102,7 @@ class GivesUp(InMemory):
 """
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_an_exit_of_a_container_just_before_a_kill_is_its_own(tmp_path, require):
     """Docker tells the exit code only after the kill has begun."""
     require("docker", "runs the node")

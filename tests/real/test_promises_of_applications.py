@@ -59,7 +59,7 @@ def reprise(tmp_path):
     return run
 
 
-@pytest.mark.long("variants", gate=["raise Fail('lost')-False-False"])
+@pytest.mark.long("runs", gate=["raise Fail('lost')-False-False"])
 @pytest.mark.parametrize(
     ("handler", "of_jobs", "of_promise"),
     [
@@ -79,7 +79,7 @@ def test_lint_checks_jobs_and_named_promises(reprise, tmp_path, handler, of_jobs
     assert found["methods"]["order"]["valid"] == of_promise
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_joint_run_with_a_promise_replays_without_its_file(reprise, tmp_path):
     """The two share a table, so each finds data that it has not written."""
     code, found = reprise(f"run jobs+./amounts.py {SHORT}")
@@ -90,7 +90,7 @@ def test_a_joint_run_with_a_promise_replays_without_its_file(reprise, tmp_path):
     assert reprise("replay store/latest")[0] == 0
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_list_is_spread_over_the_parameters_of_a_method(reprise, tmp_path):
     """That is how a workload without a promise gives several arguments."""
     (tmp_path / "two.py").write_text(TWO_ARGUMENTS)

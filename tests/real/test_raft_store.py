@@ -105,7 +105,7 @@ def test_the_correct_store_refuses_an_old_disk_and_installs_a_snapshot(tmp_path)
     assert RECEIVING in facts["places_seen"]["system follower"]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_the_correct_store_passes_the_other_entries(tmp_path):
     """Each has its effect."""
     entries = [*dict.fromkeys(ENTRIES.values()), f"system follower: partition {RECEIVING}"]
@@ -116,7 +116,7 @@ def test_the_correct_store_passes_the_other_entries(tmp_path):
     assert {*result.data["facts"]["everyday_faults_done"]} == {*entries}
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_node_that_must_catch_up_may_not_exit_on_its_old_disk(tmp_path):
     """The example refuses."""
     system = subclass(tmp_path, 'on_old_disk, old_disk_message = "catch up", ""')
@@ -126,7 +126,7 @@ def test_a_node_that_must_catch_up_may_not_exit_on_its_old_disk(tmp_path):
     assert "was used before" in result.data["checkers"]["errors"]["evidence"][0]["what"]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(("hint", "installs"), [("installing a snapshot", 1), ("never", None)])
 def test_a_hint_alone_decides_whether_a_snapshot_was_installed(tmp_path, hint, installs):
     """Without an install the entry is not done."""
@@ -173,7 +173,7 @@ def test_lint_calls_the_client_with_the_long_values_of_a_search(tmp_path, capsys
     assert "with value_bytes=4096, which a search sets" in capsys.readouterr().out
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_setup_that_times_out_once_does_not_end_a_search(tmp_path, capsys):
     """The seed is tried again, and the lost run is counted."""
     system = subclass(
@@ -190,7 +190,7 @@ def test_a_setup_that_times_out_once_does_not_end_a_search(tmp_path, capsys):
     assert "tried again, since the system's setup timed out: no stream" in capsys.readouterr().out
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("fault", ["kill", "power loss"])
 def test_the_correct_store_survives_a_crash_after_each_kind_of_event(tmp_path, fault):
     """Each strikes, so its episode has brought the event about."""
@@ -202,7 +202,7 @@ def test_the_correct_store_survives_a_crash_after_each_kind_of_event(tmp_path, f
     assert {*result.data["facts"]["everyday_faults_struck"]} == {*entries}
 
 
-@pytest.mark.long("variants", gate=["second crash after the event acknowledged"])
+@pytest.mark.long("runs", gate=["second crash after the event acknowledged"])
 @pytest.mark.parametrize(
     "fault",
     [

@@ -65,7 +65,7 @@ def needs_root(require: Callable[[str, str], str]) -> None:
     require("namespaces", "takes something away from a process of its own")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_daemon_that_cannot_be_used_is_refused(
     tmp_path: Path, closed_port: str, require: Callable[[str, str], str]
 ) -> None:
@@ -126,7 +126,7 @@ def test_a_program_that_is_missing_is_named(
     assert "try: apt-get install -y fuse3" in line
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_disks_that_cannot_be_mounted_are_refused(
     tmp_path: Path, require: Callable[[str, str], str]
 ) -> None:
@@ -144,7 +144,7 @@ def test_disks_that_cannot_be_mounted_are_refused(
     assert "try: sudo" in line
 
 
-@pytest.mark.long("variants", gate=["front3-sim-words3-(ptrace)-offered3"])
+@pytest.mark.long("runs", gate=["front3-sim-words3-(ptrace)-offered3"])
 @pytest.mark.parametrize(
     ("front", "world", "words", "obstacle", "offered"),
     [
@@ -198,7 +198,7 @@ def test_a_compose_file_without_rights_for_docker_is_refused(tmp_path: Path, req
 
 
 @pytest.mark.long(
-    "variants", gate=["-the world ssh needs hosts: --hosts", "--hosts {} --ssh-key /nowhere-'*"]
+    "runs", gate=["-the world ssh needs hosts: --hosts", "--hosts {} --ssh-key /nowhere-'*"]
 )
 @pytest.mark.parametrize(
     ("words", "message"),

@@ -16,7 +16,7 @@ ready_timeout_s = 15
 RUN = "run set --nemesis none --world"
 
 
-@pytest.mark.long("variants", gate=["local"])
+@pytest.mark.long("runs", gate=["local"])
 @pytest.mark.parametrize(
     "words", [f"{RUN} local", f"{RUN} sim", "explore"], ids=["local", "sim", "explore"]
 )

@@ -101,7 +101,7 @@ def test_a_repaired_run_passes_and_replays_without_its_file(tally):
     assert reprise.replay(result).data["identical"]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_repair_that_discards_acknowledged_data_is_found(tally):
     """The refusal is accepted, and the loss behind it fails the search."""
     known = tally.with_name("known.txt")
@@ -117,7 +117,7 @@ def test_a_repair_that_discards_acknowledged_data_is_found(tally):
     ]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_refusal_that_its_repair_does_not_cure_fails_the_search(tally):
     """If that is accepted too, the search is unknown, since no data is read back."""
     known = tally.with_name("known.txt")
@@ -143,7 +143,7 @@ def application(folder, script, steps, database="redis"):
     return reprise.run("set", **episode(system, steps))
 
 
-@pytest.mark.long("variants", gate=["redis"])
+@pytest.mark.long("runs", gate=["redis"])
 @pytest.mark.parametrize("database", ["redis", "valkey"])
 def test_a_dependency_is_repaired_unasked_while_its_worker_exits(database, require, tmp_path):
     """The worker has no port, and panics whenever its database is away."""
@@ -159,7 +159,7 @@ def test_a_dependency_is_repaired_unasked_while_its_worker_exits(database, requi
     assert ["redis-check-aof" in cause["known"] for cause in result.data["accepted"]] == [True]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     "script",
     [
@@ -222,7 +222,7 @@ def test_an_exit_long_after_an_outage_must_tell_of_that(tmp_path, last_words, va
     assert [found["message"] for found in result.findings] == ([] if valid else [last_words])
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_worker_that_starts_slowly_crashes_at_each_of_its_messages(tmp_path):
     """Its start takes longer than the wait for a message."""
     sends = "for key in aa bb cc; do redis-cli -h {db-1} get $key; done"
@@ -233,7 +233,7 @@ def test_a_worker_that_starts_slowly_crashes_at_each_of_its_messages(tmp_path):
     assert result.facts["episodes"]["crashes at messages"] == 3
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_worker_may_exit_when_its_database_loses_a_process(require, tmp_path):
     """PostgreSQL then ends all its connections."""
     require("postgresql", "is the dependency")
@@ -266,7 +266,7 @@ def test_a_dependency_frees_the_locks_of_a_client_without_power(database, world,
     assert (result.folder / "nodes/worker-1/node.log").read_text().startswith("locked\nlocked")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_machine_that_cannot_destroy_sockets_runs_a_system_and_says_so(tmp_path, monkeypatch):
     """On such a kernel ``ss --kill`` succeeds, and does nothing."""
     (tmp_path / "ss").symlink_to(shutil.which("true"))

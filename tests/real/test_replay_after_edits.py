@@ -79,7 +79,7 @@ def test_an_edited_module_is_named_and_further_seeds_are_tried(reprise, project)
     assert "(in its original place)\n  changed: " in text
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_bug_that_another_seed_shows_is_not_gone(reprise, project) -> None:
     """The edit hides the failure from the seed of the run only."""
     log = project / "src/storage/log.py"
@@ -101,7 +101,7 @@ def test_a_bug_that_another_seed_shows_is_not_gone(reprise, project) -> None:
     assert open_run(run / "replayed").read_results().seed > 1
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_the_kept_copy_replays_and_shrinks_where_the_original_is_gone(reprise, project) -> None:
     """The test is Python whatever the folders are called, and has no absolute path."""
     run = failed_run(reprise, project)
@@ -121,7 +121,7 @@ def test_the_kept_copy_replays_and_shrinks_where_the_original_is_gone(reprise, p
     assert reprise("run", "--scenario", run / "shrunk/scenario.toml")[0] == 1
 
 
-@pytest.mark.long("variants", gate=["True"])
+@pytest.mark.long("simulator", gate=["True"])
 @pytest.mark.parametrize("has_record", [True, False])
 def test_a_run_replays_from_a_zip_that_has_lost_the_modes(reprise, project, has_record) -> None:
     """Earlier releases did not record which files are programs."""
@@ -158,7 +158,7 @@ def test_a_flag_keeps_only_hashes(reprise, project) -> None:
     assert [*run.rglob("*.py")] == []
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_library_that_took_no_part_is_no_reason_for_a_difference(reprise, project) -> None:
     """SQLite is the reference cluster's; the C library is the program's."""
     run = open_run(failed_run(reprise, project))
@@ -174,7 +174,7 @@ def test_a_library_that_took_no_part_is_no_reason_for_a_difference(reprise, proj
     assert (code, "library libc.so.6 was older" in text) == (0, True)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_run_in_real_time_travels_too(reprise, project, require) -> None:
     """Its imports are found without tracing. The fix of the kept copy is named."""
     require("namespaces", "makes the network of the nodes")
@@ -192,7 +192,7 @@ def test_a_run_in_real_time_travels_too(reprise, project, require) -> None:
     assert "serving" in Path(data["run"], "nodes/n1/node.log").read_text()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_program_that_an_option_names_travels_too(reprise, tmp_path) -> None:
     """The system ships with Reprise, and the node is the user's."""
     examples = Path(__file__).parents[2] / "examples/maelstrom"
@@ -208,7 +208,7 @@ def test_a_program_that_an_option_names_travels_too(reprise, tmp_path) -> None:
     assert (code, again["identical"], again["program_source"]) == (0, True, "kept")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_simulated_system_imports_what_pytest_can(project) -> None:
     """Its module lies in a folder that only pytest has on its path."""
     system = project / "chaos/lossy.py"

@@ -33,7 +33,7 @@ def installed(folder: Path) -> list[Path | str]:
     return [folder / "env/bin/python", "-P", folder / "commands/cli/__main__.py"]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_run_replays_from_another_folder_checkout_and_environment(tmp_path: Path) -> None:
     """The server prints all three, and an address. First the old ones are there, then gone."""
     old = tmp_path / "old"

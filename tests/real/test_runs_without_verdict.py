@@ -45,7 +45,7 @@ def logs_named_in(text: str) -> Path:
     return Path(re.findall(r"logs of all nodes: (\S+)", text)[0], "n1", "node.log")
 
 
-@pytest.mark.long("variants", gate=["run register", "search"])
+@pytest.mark.long("runs", gate=["run register", "search"])
 @pytest.mark.parametrize(
     "command",
     [
@@ -67,7 +67,7 @@ def test_a_start_that_fails_keeps_the_logs_and_shows_the_head_of_the_trace(comma
     assert not Path("store", "latest").exists()
 
 
-@pytest.mark.long("variants", gate=["run register --world sim"])
+@pytest.mark.long("runs", gate=["run register --world sim"])
 @pytest.mark.parametrize("command", ["run register --world sim", "search register --jobs 2"])
 def test_a_mistake_in_setup_is_named_with_its_line_and_keeps_the_logs(command, capsys):
     """The line also survives the way from another process."""
@@ -78,7 +78,7 @@ def test_a_mistake_in_setup_is_named_with_its_line_and_keeps_the_logs(command, c
     assert logs_named_in(said).exists()
 
 
-@pytest.mark.long("variants", gate=["run register-segfault-254-:*"])
+@pytest.mark.long("runs", gate=["run register-segfault-254-:*"])
 @pytest.mark.parametrize(
     ("command", "how", "code", "says"),
     [
@@ -112,14 +112,14 @@ def test_a_client_that_crashes_the_process_is_reported_as_such(command, how, cod
     assert [*Path().rglob("nodes/n1/node.log")]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_the_fixture_reports_a_client_that_crashes(chaos):
     """The test fails with that, and pytest goes on."""
     with pytest.raises(pytest.fail.Exception, match=r"(?s)crashed the process.*logs of all nodes"):
         chaos.run("register", system=SYSTEM, options={"how": "exit"}, store="store")
 
 
-@pytest.mark.long("variants", gate=["search"])
+@pytest.mark.long("runs", gate=["search"])
 @pytest.mark.parametrize(
     "command", ["search register --jobs 1", "search", "search register --world sim --jobs 1"]
 )
@@ -135,7 +135,7 @@ def test_a_search_whose_first_run_outlasts_the_budget_is_unknown(command, capsys
     assert "sim" in command or Path(summary["run"], "nodes/n1/node.log").exists()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_simulated_run_prints_its_progress_to_a_pipe(capsys):
     """It tells how much of the load has been simulated."""
     main([*words_for("run register --world sim --nemesis none --time-limit 10", "fine")])
@@ -143,7 +143,7 @@ def test_a_simulated_run_prints_its_progress_to_a_pipe(capsys):
     assert re.search(r"0/1  [\d.]+ of 10 simulated seconds", capsys.readouterr().err)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_simulated_search_with_a_budget_stores_a_run_without_repeating_it(capsys):
     """There may be no time for that. The seeds end this one, and the stored run replays."""
     words = "search register --world sim --nemesis none --time-limit 1 --rate 10 --seed 0 --jobs 1"

@@ -158,7 +158,7 @@ def test_a_crash_point_is_learned_from_a_maintenance_operation(tmp_path: Path) -
     assert done["value"]["steps"][3].startswith(("arm-disk all kill", "arm-log all kill"))
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_crash_between_two_steps_of_a_compaction_loses_the_log(tmp_path: Path) -> None:
     """No kill at a random moment would hit that."""
     steps = [
@@ -173,7 +173,7 @@ def test_a_crash_between_two_steps_of_a_compaction_loses_the_log(tmp_path: Path)
     assert (summary["valid"], summary["evidence"][0]["checker"]) == (False, "set")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_an_episode_can_wait_for_a_line_of_the_log(tmp_path: Path) -> None:
     """The crash names the line."""
     steps = [
@@ -191,7 +191,7 @@ def test_an_episode_can_wait_for_a_line_of_the_log(tmp_path: Path) -> None:
     )
 
 
-@pytest.mark.long("variants", gate=["where0"])
+@pytest.mark.long("runs", gate=["where0"])
 @pytest.mark.parametrize("where", [("--jobs", "2"), ("--jobs", "2", "--scheduler", "local")])
 def test_a_search_needs_no_workload_and_says_what_it_rests_on(
     tmp_path: Path, where: tuple[str, ...]
@@ -208,7 +208,7 @@ def test_a_search_needs_no_workload_and_says_what_it_rests_on(
     assert summary["run"] in summary["command"]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGINT])
 def test_nothing_is_left_of_a_search_that_is_ended(tmp_path: Path, number: signal.Signals) -> None:
     """No process, no mounted disk and no half of a run."""
@@ -231,7 +231,7 @@ def test_nothing_is_left_of_a_search_that_is_ended(tmp_path: Path, number: signa
     assert str(tmp_path) not in Path("/proc/mounts").read_text()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("broken", ["", "iptables-restore", "iptables-save"])
 def test_slow_motion_is_left_out_where_packets_cannot_be_delayed(
     require, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, broken: str

@@ -35,7 +35,7 @@ def searching(store: Path) -> subprocess.Popen[bytes]:
     return search
 
 
-@pytest.mark.long("variants", gate=["9"])
+@pytest.mark.long("runs", gate=["9"])
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM, signal.SIGHUP, signal.SIGINT])
 def test_workers_end_with_their_search(tmp_path: Path, number: signal.Signals) -> None:
     """No process keeps its standard output open; unless it was killed, it prints its results."""
@@ -58,7 +58,7 @@ def test_workers_end_with_their_search(tmp_path: Path, number: signal.Signals) -
                 os.killpg(search.pid, signal.SIGKILL)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_signal_that_also_ends_the_workers_gives_no_traceback(tmp_path: Path) -> None:
     """The command `timeout` sends one to the whole group."""
     with searching(tmp_path / "store") as search:

@@ -159,7 +159,7 @@ def hit(result, f: str) -> list[str]:
     return [operation for operation in result.history if operation.f == f][-1].value["nodes"]
 
 
-@pytest.mark.long("variants", gate=["local"])
+@pytest.mark.long("runs", gate=["local"])
 @pytest.mark.parametrize("world", ["local", "docker"])
 def test_a_system_in_toml_has_a_service_without_clients(files, world):
     """On real processes; ``all`` are the own nodes."""

@@ -101,7 +101,7 @@ async def seen_by_peer(hosts, how):
     return peer.log.read_text().splitlines()
 
 
-@pytest.mark.long("variants", gate=["sim-*"])
+@pytest.mark.long("disks", gate=["sim-*"])
 @pytest.mark.parametrize("how", ["plain", "armed", "cut"])
 @pytest.mark.parametrize("world", ["sim", "local", "docker"])
 def test_a_peer_learns_of_a_power_loss_only_by_asking(world, how, tmp_path, require):
@@ -109,7 +109,7 @@ def test_a_peer_learns_of_a_power_loss_only_by_asking(world, how, tmp_path, requ
     assert on_hosts(world, tmp_path, require, seen_by_peer, how) == SEEN
 
 
-@pytest.mark.long("variants", gate=["sim"])
+@pytest.mark.long("disks", gate=["sim"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_a_peer_learns_of_a_kill_at_once(world, tmp_path, require):
     """The kernel of a killed program closes its connections, and refuses new ones."""
@@ -118,7 +118,7 @@ def test_a_peer_learns_of_a_kill_at_once(world, tmp_path, require):
     assert {"hasty closed", "new ECONNREFUSED"} <= {*seen}
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("disks")
 def test_linux_shows_the_same_when_a_link_is_taken_away(tmp_path, require):
     """The device moves to a new namespace, which knows as little as a kernel that has booted."""
     require("namespaces", "makes the machines")

@@ -115,7 +115,7 @@ def test_shrinking_ends_in_one_fault_and_a_test(copied, reprise) -> None:
     assert open_run(Path(shrunk["passing"])).read_results().valid is not False
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_search_stores_its_failure_with_logs_and_the_control_passes(failed, reprise) -> None:
     """Both have the same seed and the same faults."""
     faults = ["--nemesis", "power", "--seed", 2, "--seeds", 1, "--self-check", 0, "--jobs", 1]
@@ -127,7 +127,7 @@ def test_a_search_stores_its_failure_with_logs_and_the_control_passes(failed, re
     assert reprise("run", "set", "--system", "redis", *SMALL, *faults[:4])[0] == 0
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 @pytest.mark.parametrize(("lock_file", "expected"), [("keep", 1), ("remove", 0)])
 def test_postgresql_starts_again_only_if_its_empty_lock_file_is_removed(
     require, reprise, lock_file: str, expected: int

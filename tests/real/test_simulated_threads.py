@@ -66,7 +66,7 @@ int main(int count, char **words) {
 """
 
 
-@pytest.mark.long("variants", gate=["9"])
+@pytest.mark.long("simulator", gate=["9"])
 @pytest.mark.parametrize("number", ["9", "15"])
 def test_children_with_threads_get_the_signal_of_their_parents_death(number, tmp_path) -> None:
     """First a thread ends, then a process; each has a child and a grandchild. Runs repeat."""
@@ -173,7 +173,7 @@ int main() {
 """
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_a_long_computation_whose_registers_repeat_is_not_preempted(tmp_path) -> None:
     """Two loops count in memory, one in a vector register. Only the second reading takes time."""
     assert simulated(printed, compiled(COUNTERS, tmp_path)) == "1"

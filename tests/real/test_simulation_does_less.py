@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import pickle
 from pathlib import Path
 
 import pytest
@@ -13,7 +14,7 @@ from simulator_lab import python
 from reprise.commands.campaign.systems import preparation, simulation
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.commands.cli import main
-from reprise.harness.scenario import Scenario
+from reprise.harness.scenario import FAULT_ROUND, Scenario
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -50,7 +51,7 @@ def simulated(folder: Path, prepare: str, seed: int) -> tuple[str, list[str]]:
     return ending.fingerprint, (run / "nodes/n1/node.log").read_text().splitlines()[:8]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("simulator")
 def test_all_seeds_get_the_files_of_one_preparation(tmp_path: Path, monkeypatch) -> None:
     """A seed is the same as the first of its process and as a later one, and sees an edit."""
     _, first = simulated(tmp_path, PREPARE, 1)
@@ -129,7 +130,7 @@ def test_the_service_of_a_system_that_prepares_nothing_is_prepared_once(tmp_path
     assert len(found) == 1
 
 
-@pytest.mark.long("variants", gate=["always-0-seeds0"])
+@pytest.mark.long("simulator", gate=["always-0-seeds0"])
 @pytest.mark.parametrize(("appendfsync", "code", "seeds"), [("always", 0, [0, 1]), ("no", 1, None)])
 def test_a_search_runs_only_a_failure_twice(
     tmp_path: Path, monkeypatch, capsys, *, appendfsync: str, code: int, seeds: list[int] | None
@@ -138,7 +139,8 @@ def test_a_search_runs_only_a_failure_twice(
     made, simulate = [], simulation.simulate
 
     def counted(module, wanted, *more, **named):
-        if wanted.loses_only is None:  # the others find the losses that matter
+        # The others find the losses that matter, or have the kinds of fault that the seeds lack.
+        if wanted.loses_only is None and pickle.loads(wanted.task).scenario.kind != FAULT_ROUND:
             made.append(wanted.seed)
         return simulate(module, wanted, *more, **named)
 

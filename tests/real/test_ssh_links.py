@@ -74,7 +74,7 @@ def wait_until_it_connects_in(lab: ssh_lab.Lab, world: Any, target: str, limit_s
         assert time.monotonic() < deadline, took_s
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_links_are_degraded_and_nodes_limited_through_sudo(tmp_path: Path) -> None:
     """Delay reaches the packets of the link and no others, bandwidth and limits are set in the
     kernel, healing removes all.
@@ -123,7 +123,7 @@ def test_links_are_degraded_and_nodes_limited_through_sudo(tmp_path: Path) -> No
     wait_until_nothing_is_held(lab)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_a_killed_agent_leaves_no_fault(tmp_path: Path) -> None:
     """With filters, a packet queue, a shaped device, a group and a mount in force, its guard
     removes them all, and the next run its folder.
@@ -185,7 +185,7 @@ world.run(main())
 """
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_a_harness_that_ends_in_the_middle_leaves_no_fault(
     tmp_path: Path, number: signal.Signals

@@ -152,7 +152,7 @@ def failed_run(folder: Path, program: str, capsys, world: str) -> tuple[str, str
     return " ".join(capsys.readouterr().out.split()), page
 
 
-@pytest.mark.long("variants", gate=["sim"])
+@pytest.mark.long("runs", gate=["sim"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_the_story_begins_with_the_stuck_thread_of_a_child(tmp_path, capsys, world):
     """Twenty idle threads, the parent and the log of Redis stay out, and secrets are masked."""
@@ -170,7 +170,7 @@ def test_the_story_begins_with_the_stuck_thread_of_a_child(tmp_path, capsys, wor
     assert world == "local" or main(["replay", f"{tmp_path}/store/latest"]) == 0
 
 
-@pytest.mark.long("variants", gate=["sim"])
+@pytest.mark.long("runs", gate=["sim"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_a_worker_that_has_connected_again_is_not_blamed(tmp_path, capsys, world):
     """It has lost a job for another reason, and two of its connections are dead."""
@@ -180,7 +180,7 @@ def test_a_worker_that_has_connected_again_is_not_blamed(tmp_path, capsys, world
     assert "that may be harmless" in page
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_a_server_that_serves_no_more_is_shown_where_it_waits(tmp_path, capsys, world):
     """Its port is still open, so it passes its ready check."""
@@ -191,7 +191,7 @@ def test_a_server_that_serves_no_more_is_shown_where_it_waits(tmp_path, capsys, 
     assert "raise recovery_timeout_s" not in output
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     ("program", "world", "words"),
     [

@@ -78,7 +78,7 @@ def test_a_system_loses_its_power_in_a_container(tmp_path: Path, require: Any) -
     client.close()
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 @pytest.mark.parametrize("driver", ["local", "none"])
 def test_output_is_read_under_any_log_driver(tmp_path: Path, monkeypatch: Any, driver: str) -> None:
     """A container that names no driver gets this one, as from a daemon that is set up so."""

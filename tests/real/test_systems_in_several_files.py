@@ -46,7 +46,7 @@ def nemesis(options):
 }
 
 
-@pytest.mark.long("variants", gate=["run ./load/mine.py --world sim*"])
+@pytest.mark.long("runs", gate=["run ./load/mine.py --world sim*"])
 @pytest.mark.parametrize(
     "words",
     [

@@ -79,7 +79,7 @@ def test_a_system_loses_its_power_on_another_host(tmp_path: Path, monkeypatch: A
     assert "reprise" not in lab.run(0, "cat", "/proc/self/mounts")
 
 
-@pytest.mark.long("variants", gate=["folder-unknown"])
+@pytest.mark.long("containers", gate=["folder-unknown"])
 @pytest.mark.parametrize(("place", "valid"), [("data", True), ("folder", "unknown")])
 def test_the_disk_control_finds_where_a_host_keeps_the_log(place, valid, tmp_path, monkeypatch):
     """The store fsyncs each write, so it loses nothing in either place."""
@@ -108,7 +108,7 @@ def test_the_disk_control_finds_where_a_host_keeps_the_log(place, valid, tmp_pat
     assert ("the data is not on the disks" in str(result.findings)) is (place == "folder")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_a_firewall_between_hosts_is_named(tmp_path: Path, capsys: Any) -> None:
     """The run is refused before a program starts, and leaves no folder on the hosts."""
     lab = ssh_lab.lab()
@@ -141,7 +141,7 @@ ln -s $(command -v python3) /usr/local/bin/toy-python
 """
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_what_install_adds_to_a_host_is_gone_after_the_run(
     tmp_path: Path, monkeypatch: Any
 ) -> None:
@@ -183,7 +183,7 @@ exec python3 $2 $3 $4
 """Only n1 and n2 talk, and n3 does not use its disk."""
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("containers")
 def test_faults_on_hosts_count_only_with_an_effect(tmp_path: Path, monkeypatch: Any) -> None:
     """And no program gets the variables of the login that its system has ruled out."""
     lab = ssh_lab.lab()

@@ -12,7 +12,7 @@ from reprise.harness.store import Store
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("reference")
 @pytest.mark.parametrize(
     ("workload", "fact"), [("append", "acked_sync_writes"), ("session", "session_accesses")]
 )
@@ -33,7 +33,7 @@ def test_transactions_and_sessions_survive_kills_of_processes(tmp_path, workload
     assert results.facts[fact] > 0
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("reference")
 def test_random_faults_begin_only_after_the_first_election(tmp_path):
     """The election takes longer than the load and the start of the nodes together."""
     scenario = Scenario(

@@ -13,7 +13,7 @@ from reprise.harness.store import Store
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("reference")
 def test_nodes_serve_a_group_beside_one_that_halted(tmp_path: Path) -> None:
     """Each process ends at the poison entry in group 0, starts again without it, and takes
     a write.

@@ -56,7 +56,7 @@ def test_the_correct_store_is_restored_and_a_wiped_node_catches_up(tmp_path):
     assert {*facts["everyday_faults_done"]} == {RESTORE, WIPE}
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("entry", OTHERS)
 def test_the_correct_store_passes_each_other_entry(tmp_path, entry):
     """Each has its effect."""
@@ -91,7 +91,7 @@ def test_a_backup_that_lacks_applied_writes_is_a_finding(tmp_path, lines):
     assert "got a backup" in found["circumstances"]
 
 
-@pytest.mark.long("variants", gate=["empty"])
+@pytest.mark.long("runs", gate=["empty"])
 @pytest.mark.parametrize(
     ("line", "words"),
     [
@@ -119,7 +119,7 @@ def test_a_bad_hook_ends_the_run_with_one_line(tmp_path, line, words):
     assert all(line.strip().startswith("logs of all nodes: ") for line in more)
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_restore_without_a_backup_is_unknown(tmp_path):
     """Nothing is wiped."""
     result = exact(tmp_path, STORE, value={"steps": ["restore-backup"]})
@@ -139,7 +139,7 @@ def test_a_node_that_must_refuse_a_wiped_disk_may_not_go_on(tmp_path):
     assert "must refuse a wiped disk, but still ran" in found["what"]
 
 
-@pytest.mark.long("variants", gate=["promote_member"])
+@pytest.mark.long("runs", gate=["promote_member"])
 @pytest.mark.parametrize("hook", ["remove_member", "add_member", "promote_member"])
 def test_a_hook_for_members_that_keeps_failing_ends_the_run_with_one_line(tmp_path, hook):
     """It is tried again until the recovery timeout, and the store is not blamed."""
@@ -197,7 +197,7 @@ class AsNobody(Etcd):
 """
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_only_the_user_of_a_container_may_write_its_backup(tmp_path, require):
     """The folder is one of this machine."""
     require("docker", "runs the node")
@@ -217,7 +217,7 @@ def test_an_exact_upgrade_needs_no_keys(tmp_path):
     assert last == dict.fromkeys(("n1", "n2", "n3"), "new")
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("runs")
 def test_a_node_that_is_killed_at_its_stop_timeout_keeps_its_version(tmp_path):
     """The next version has not promised to start after a crash."""
     deaf = """def launcher(self, node): return ['sh', '-c', 'trap "" TERM; exec "$@"', 'sh']"""

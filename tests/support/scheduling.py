@@ -1,8 +1,9 @@
 """Which tests run in the same pytest-xdist worker, one after the other."""
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
+from durations import recorded
 from xdist.scheduler import LoadFileScheduling
 
 GROUPS = {
@@ -19,28 +20,8 @@ runs of the clean seeds.
 """
 SPREAD = r"/test_(many_seeds|page_commands|interrupts)\.py"
 """Files that are too long for one worker, and whose tests share nothing outside the groups."""
-FIRST = (
-    "containers",
-    "tests/real/test_installations.py",
-    "hosts",
-    "tests/real/test_every_shipped_system.py",
-    "tests/real/test_mysql_settings.py",
-    "tests/real/test_stuck_programs.py",
-    "clean seeds",
-    "tests/power/test_many_seeds.py",
-    "tests/real/test_bisect.py",
-    "tests/real/test_readme.py",
-    "tests/real/test_many_machines.py",
-    "tests/real/test_night_is_killed.py",
-    "tests/real/test_two_users.py",
-    "tests/real/test_tutorial.py",
-    "tests/power/test_planted_catalogue.py",
-    "tests/test_quality.py",
-    "tests/power/test_disk_images.py",
-)
-"""The groups and files that take longest: the suite would wait for one that starts late."""
 REAL = re.compile(r"containers|hosts|loop disks|tests/real/")
-"""How the names of the groups and files begin that mostly wait for processes. Others compute."""
+"""How the names of the groups and files begin that start processes. The others only compute."""
 
 
 def scope_of(test: str) -> str:
@@ -52,15 +33,15 @@ def scope_of(test: str) -> str:
     return test if re.search(SPREAD, file) else file
 
 
-def next_scope(waiting: Collection[str], running: Collection[str]) -> str:
+def next_scope(waiting: Mapping[str, float], running: Collection[str]) -> str:
     """Choose among the groups and files that are `waiting`, beside those that other workers run.
+    Those with the most seconds come first, or the suite would wait for one that starts late.
 
     One worker computes, and the others run real processes. If all did the same, they would at times
     leave the cores idle, and at other times take them from nodes that have timeouts.
     """
     another_computes = any(not REAL.match(scope) for scope in running)
-    longest = [scope for first in FIRST for scope in waiting if scope.startswith(first)]
-    in_order = [*longest, *waiting]
+    in_order = sorted(waiting, key=waiting.get, reverse=True)
     fitting = (scope for scope in in_order if bool(REAL.match(scope)) == another_computes)
     return next(fitting, in_order[0])
 
@@ -77,5 +58,10 @@ class FileScheduling(LoadFileScheduling):
             for worker, scopes in self.assigned_work.items()
             if scopes and worker is not node
         ]
-        self.workqueue.move_to_end(next_scope(self.workqueue, running), last=False)
+        seconds = recorded(self.config.rootpath)
+        waiting = {
+            scope: sum(seconds.get(test, 0) for test in tests)
+            for scope, tests in self.workqueue.items()
+        }
+        self.workqueue.move_to_end(next_scope(waiting, running), last=False)
         super()._assign_work_unit(node)

@@ -5,14 +5,21 @@ with these ids stay in the gate. Every other test is in the gate. CONTRIBUTING.m
 each tier.
 """
 
+import subprocess
 from collections.abc import Callable, Generator
 from fnmatch import fnmatchcase
 from functools import cache
 from pathlib import Path
 
 import pytest
+from durations import FILE, recorded, round_recorded
+from parts import PARTS, files_changed_since, parts_touched_by
 
-PARTS = ("bugs", "seeds", "systems", "variants", "pages", "python", "installations", "proofs")
+_SLOW_S = 0.1
+"""A test that has taken longer gets the mark ``slow``."""
+TIERS = pytest.StashKey[dict[str, list[pytest.Item]]]()
+"""The collected tests of ``quick``, ``gate`` and ``long``, whether they run or not."""
+_CHANGED = pytest.StashKey[list[str]]()
 _NOTES = pytest.StashKey[list[str]]()
 """Lines for the summary that say which tests were left out."""
 
@@ -21,15 +28,37 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add = parser.getgroup("the long tier").addoption
     add("--long", action="store_true", help="Run the long tier in place of the gate.")
     add("--part", action="append", choices=PARTS, help="Run only this part; may be repeated.")
+    add("--since", metavar="COMMIT", help="Run only what the changes since this commit touch.")
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
     options = config.option
+    options.durations_path = config.rootpath / FILE  # for pytest-split, which comes next
     notes = config.stash[_NOTES] = []
     if hasattr(config, "workeroutput"):  # under xdist only the workers collect
         config.workeroutput["notes"] = notes
-    if options.part and not options.long:
-        raise pytest.UsageError("--part needs --long")
+    if (options.part or options.since) and not options.long:
+        raise pytest.UsageError("--part and --since need --long")
+    config.stash[_CHANGED] = _changed_files(options.since, config.rootpath) if options.since else []
+
+
+def _changed_files(base: str, root: Path) -> list[str]:
+    try:
+        return files_changed_since(base, root)
+    except subprocess.CalledProcessError:
+        raise pytest.UsageError(f"--since: git knows no ancestor {base}; name a commit") from None
+
+
+def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
+    """A change need not touch any long test."""
+    if session.config.option.since and exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
+        session.exitstatus = pytest.ExitCode.OK
+
+
+def pytest_unconfigure(config: pytest.Config) -> None:
+    if config.getoption("store_durations", default=False) and not hasattr(config, "workeroutput"):
+        round_recorded(config.rootpath)
 
 
 @cache
@@ -74,9 +103,17 @@ def pytest_pycollect_makeitem(collector: pytest.Collector, name: str) -> Generat
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator:
     """Keep the tests of one tier."""
+    for item in items:
+        if recorded(config.rootpath).get(item.nodeid, 0) > _SLOW_S:
+            item.add_marker("slow")
+    gate = [item for item in items if not _part_of(item)]
+    config.stash[TIERS] = {
+        "quick": [item for item in gate if not any(map(item.get_closest_marker, ("slow", "real")))],
+        "gate": gate,
+        "long": [item for item in items if _part_of(item)],
+    }
     if config.option.long:
-        parts = config.option.part or PARTS
-        _deselect(config, items, lambda item: _part_of(item) not in parts)
+        _keep_chosen_parts(config, items)
     yield  # to -k and -m, which the counts must heed
     if not config.option.long:
         _keep_gate_and_named_tests(config, items)
@@ -90,6 +127,22 @@ def _deselect(
     items[:] = [item for item in items if item not in unwanted]
     config.hook.pytest_deselected(items=list(unwanted))
     return unwanted
+
+
+def _keep_chosen_parts(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """A changed file of tests adds its own long tests."""
+    options, changed = config.option, config.stash[_CHANGED]
+    parts = {*(options.part or ()), *parts_touched_by(changed)}
+    if options.since:
+        config.stash[_NOTES].append(f"parts: {', '.join(sorted(parts)) or 'none'}")
+    elif not parts:
+        parts = {*PARTS}
+
+    def is_chosen(item: pytest.Item) -> bool:
+        part = _part_of(item)
+        return part in parts or (part is not None and item.nodeid.partition("::")[0] in changed)
+
+    _deselect(config, items, lambda item: not is_chosen(item))
 
 
 def _keep_gate_and_named_tests(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -1,5 +1,6 @@
 """The gate and the long tier: pytest runs in a small project."""
 
+import fnmatch
 import os
 import runpy
 import subprocess
@@ -7,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from parts import PARTS, PARTS_OF_FILES, parts_touched_by
 from tiers import has_long_tests
 
 ROOT = Path(__file__).parents[2]
@@ -32,7 +34,7 @@ import os, pytest
 
 def test_plain(): pass
 
-@pytest.mark.long("variants", gate=["1"])
+@pytest.mark.long("runs", gate=["1"])
 @pytest.mark.parametrize("number", [1, 2])
 def test_case(number): pass
 
@@ -125,6 +127,34 @@ def test_the_long_tier_runs_whole_unless_only_its_failures_are_asked_for(project
     assert project.run(f"--long {WORKERS}", exit_code=1, fail="") == LONG
     assert project.run(f"--long --lf {WORKERS}") == {"bug"}
     assert project.run("--long") == LONG
+
+
+def test_a_change_runs_the_parts_that_it_touches_and_its_own_long_tests(project):
+    """That holds whether it is committed or not."""
+    git = ["git", "-C", project.folder, "-c", "user.name=a", "-c", "user.email=a@localhost"]
+    project.write(".gitignore", "ran\n__pycache__\n")
+    for words in (["init", "-qb", "main"], ["add", "."], ["commit", "-qm", "Begin"]):
+        subprocess.run([*git, *words], check=True)
+    assert project.run("--long --since main") == set()
+
+    project.write("benchmarks/new.py", "")
+    assert project.run("--long --since main") == {"bug"}
+    assert "parts: bugs, systems" in project.output
+
+    project.write("tests/test_more.py", LONG_FILE + "\n")
+    assert project.run("--long --since main") == {"bug", "imported[1]"}
+    assert project.run("--long --since mian", exit_code=4) == set()
+    assert "git knows no ancestor mian" in project.output
+
+
+def test_a_file_that_no_pattern_names_touches_every_part():
+    """Each pattern names files that exist, and parts that do."""
+    tracked = subprocess.check_output(["git", "ls-files"], cwd=ROOT, text=True).splitlines()
+
+    assert parts_touched_by(["harness/scenario.py"]) == {*PARTS}
+    assert parts_touched_by(["commands/campaign/guard/job.py", "CHANGELOG.md"]) == {"nights"}
+    assert [pattern for pattern in PARTS_OF_FILES if not fnmatch.filter(tracked, pattern)] == []
+    assert {part for parts in PARTS_OF_FILES.values() for part in parts} <= {*PARTS}
 
 
 def test_the_command_runs_a_part(project):

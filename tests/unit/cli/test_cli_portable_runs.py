@@ -88,7 +88,7 @@ def test_the_command_of_a_page_works_after_the_store_was_moved(
     assert main(shlex.split(html.unescape(command))[1:]) == 0
 
 
-@pytest.mark.long("variants", gate=["out/my runs"])
+@pytest.mark.long("reports", gate=["out/my runs"])
 @pytest.mark.parametrize("store", ["store", "out/my runs", "../elsewhere"])
 def test_the_commands_of_a_page_work_where_the_run_was_made(tmp_path: Path, store: str) -> None:
     """That folder has no ``./reprise``, and the store may have any place."""

@@ -245,7 +245,7 @@ def test_after_a_failed_build_nothing_is_tested(tmp_path):
     ]
 
 
-@pytest.mark.long("variants")
+@pytest.mark.long("nights")
 @pytest.mark.slow
 def test_a_cause_of_the_reference_cluster_is_accepted_fixed_and_back(tmp_path):
     """Its entry repeats one seed, so only the reproducer can show the fix."""
