@@ -164,6 +164,7 @@ def render(data: ReportData) -> str:
         proved=guarantees([of_all_seeds(results)]),
         standing=_standing(results, shown[: len(found)], link),
         faults=faults_phrase([of_all_seeds(results)]),
+        tracebacks=_tracebacks(results),
         window=window_of([of_all_seeds(results)]),
         slowed=slowdown_phrase(results),
         planted=planted_bug(str(results.bug), str(results.compat)),
@@ -369,6 +370,11 @@ def _scope(results: RunResult) -> str:
     return " · ".join(str(part) for part in (tested, results.world, seed) if part)
 
 
+def _tracebacks(results: RunResult) -> str:
+    counts = (results.search or results).facts.get(SURVIVED_TRACEBACKS, {})
+    return survived_phrase(counts, {}) if results.valid is True else ""
+
+
 def _about(results: RunResult, nodes: int, end_ns: int, printed: int) -> list[tuple[str, str]]:
     """Return names and values for the list below the verdict. A system has `printed` events of so
     many Raft groups.
@@ -376,7 +382,6 @@ def _about(results: RunResult, nodes: int, end_ns: int, printed: int) -> list[tu
     groups = max(results.groups, printed)
     shown = f", of which the chart shows {GROUPS_MAX}" if printed > GROUPS_MAX else ""
     commit = Commit.of(results.commit)
-    tracebacks = (results.search or results).facts.get(SURVIVED_TRACEBACKS, {})
     pairs = [
         ("workload", results.workload),
         ("system", results.system),
@@ -388,7 +393,6 @@ def _about(results: RunResult, nodes: int, end_ns: int, printed: int) -> list[tu
         ("source of the promise", results.promise_source),
         ("model of the disk", results.disk_rule),
         ("limits", "; ".join(limit_phrases(results))),
-        ("tracebacks", survived_phrase(tracebacks, {}) if results.valid is True else ""),
         ("world", results.world),
         ("seed", results.seed if results.workload else None),
         ("nodes", nodes or None),

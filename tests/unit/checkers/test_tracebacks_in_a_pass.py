@@ -6,6 +6,7 @@ import logging
 from types import SimpleNamespace
 
 import pytest
+from synthetic_runs import synthetic_run
 
 from reprise.cluster.trace import Backtrace
 from reprise.cluster.worlds.system import log_backtraces
@@ -14,6 +15,7 @@ from reprise.harness.checkers.run.survived_errors import SURVIVED_TRACEBACKS, su
 from reprise.harness.records.night_progress import run_line
 from reprise.harness.run_result import Summary
 from reprise.reports.night_summary import account_of
+from reprise.reports.page import render
 
 JAVA = """\
 12:00:01 WARN the task has failed
@@ -92,3 +94,11 @@ def test_the_output_and_the_entry_of_a_night_have_the_count_and_the_run():
 
     assert traceback_lines(summary)[1:] == ["    3 × IndexError in loop", "      kept: store/a"]
     assert "3 × IndexError in loop (kept: store/a)" in account_of(run_line(summary))
+
+
+def test_the_page_of_a_pass_shows_them_before_anything_is_folded():
+    """A reader who sees only the green verdict would miss them."""
+    run = synthetic_run(True, operations=50)
+    run.results.facts[SURVIVED_TRACEBACKS] = {"IndexError in answer": 3}
+
+    assert "3 × IndexError in answer" in render(run).partition('<details class="scenario">')[0]
