@@ -195,7 +195,13 @@ def _spellings(secret: str) -> Iterator[bytes]:
     ]
     quoted = [*_in_shells(secret), secret.replace("'", "''")]
     in_python = [repr(secret)[1:-1], repr(raw)[2:-1]]
-    yield from map(_encoded, [secret, *in_urls, *in_json, *quoted, *in_python])
+    # A logger escapes its message again, which may have the secret in JSON or as Python shows it.
+    twice = [
+        escaped
+        for once in (*in_json, *in_python)
+        for escaped in (json.dumps(once)[1:-1], repr(once)[1:-1])
+    ]
+    yield from map(_encoded, [secret, *in_urls, *in_json, *quoted, *in_python, *twice])
     for shift in range(3):
         # The letters at both ends depend on the bytes around the secret too.
         first, last = (shift * 4 + 2) // 3, (shift + len(raw)) * 4 // 3

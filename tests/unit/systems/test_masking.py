@@ -76,6 +76,19 @@ def test_an_escaped_password_is_masked(spell):
     assert Mask([AWKWARD]).text(spell(AWKWARD)).strip("'\"") == "***"
 
 
+@pytest.mark.parametrize("logger", [json.dumps, repr])
+@pytest.mark.parametrize("program", [json.dumps, repr])
+@pytest.mark.parametrize("sign", ["\\", '"', "'", "ü", "\t"])
+def test_a_password_that_a_program_and_then_its_logger_escape_is_masked(sign, program, logger):
+    """So it is when a program logs its settings through a formatter for JSON."""
+    password = f"Hw4rTq{sign}Lp92xVb"
+
+    shown = Mask([password]).text(logger(program({"password": password})))
+
+    assert "Hw4rTq" not in shown
+    assert "Lp92xVb" not in shown
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("locale", ["C", "C.UTF-8"])
 @pytest.mark.parametrize("shell", ["sh", "bash"])
