@@ -31,5 +31,8 @@ class FilesBesideDisk:
         return bool(in_folder or self.changed_outside_folder())
 
     def changed_outside_folder(self) -> list[str]:
-        """Return those that have changed outside of the folder, unless they look like logs."""
-        return self._open_files.changed(self._processes())
+        """Return those that have changed outside of the folder, unless they look like logs.
+
+        Their size says nothing: a few bytes may count the records on the disk.
+        """
+        return self._open_files.changed(self._processes(), least_bytes=1)

@@ -43,8 +43,8 @@ class WrittenFiles:
         self._folder = folder
         self._before = {_content(link, status) for link, status in self._open_outside(pids)}
 
-    def changed(self, pids: Iterable[int]) -> list[str]:
-        """Return the names of those that have changed since."""
+    def changed(self, pids: Iterable[int], least_bytes: int = _MARKER_BYTES) -> list[str]:
+        """Return the names of those that have changed since, and have at least this size."""
         in_folder = {status.st_ino for _, status in files_below(self._folder, OURS)}
         names = set()
         for link, status in self._open_outside(pids):
@@ -52,7 +52,7 @@ class WrittenFiles:
                 name = str(link.readlink())
                 if (
                     status.st_ino not in in_folder
-                    and status.st_size >= _MARKER_BYTES
+                    and status.st_size >= least_bytes
                     and not (is_named_as_no_data(name) or _is_diagnostic(link, name))
                     and _content(link, status) not in self._before
                 ):
