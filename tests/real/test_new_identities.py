@@ -104,13 +104,14 @@ def test_nodes_that_agree_on_a_removed_member_are_caught(tmp_path):
 
 @pytest.mark.long("runs")
 def test_a_method_members_that_serves_something_else_is_no_finding(tmp_path):
-    """It earns no tick either."""
+    """It earns no pass either, since a store that has lost its members looks the same."""
     client = "made = super().client(node); made.members = lambda: [node.number]; return made"
     system = subclass(tmp_path, f"def client(self, node): {client}")
 
     result = exact(tmp_path, system, value={"steps": ["kill n1", "await-calm"]})
 
-    assert (result.valid, result.facts["member_comparisons"]) == (True, 0)
+    assert (result.valid, result.facts["member_comparisons"]) == ("unknown", 0)
+    assert "give it another name" in result.findings[0]["what"]
 
 
 @pytest.mark.parametrize(
