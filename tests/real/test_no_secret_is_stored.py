@@ -71,7 +71,7 @@ VALUES = [os.getenv(name, "") for name in (HERE / "names").read_text().split()]
 class Client(HttpClient):
     def add(self, element):
         print("client:", *VALUES, file=sys.stderr)
-        if element % 3 == 2:
+        if element > 1000 and element % 3 == 2:  # an exploration needs its few small ones
             raise Fail(f"no access with {VALUES}")
         self.post(f"/{element}")
 
