@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 from durations import FILE, recorded, round_recorded
-from parts import PARTS, files_changed_since, parts_touched_by
+from tier_parts import PARTS, files_changed_since, parts_touched_by
 
 _SLOW_S = 0.1
 """A test that has taken longer gets the mark ``slow``."""

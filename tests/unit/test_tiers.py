@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from parts import PARTS, PARTS_OF_FILES, parts_touched_by
+from tier_parts import PARTS, PARTS_OF_FILES, parts_touched_by
 from tiers import has_long_tests
 
 ROOT = Path(__file__).parents[2]
