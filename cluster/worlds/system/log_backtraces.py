@@ -15,7 +15,7 @@ KINDS_MAX: Final = 50
 """So many different backtraces of one process are reported, the most frequent first."""
 _BETWEEN_BACKTRACES: Final = re.compile(r"(?s).*\n\S[^\n]*\n(?=[^\s][^\n]*\n[^\s])")
 """Up to the last of several lines that are not indented."""
-_QUOTED: Final = re.compile(r'"(?:[^"\\\n]++|\\.)*+"')
+_QUOTED: Final = re.compile(r'"(?:[^"\\\n]++|\\.|(?!))*+"')
 
 
 def backtraces_in(log: BinaryIO, end: int) -> list[tuple[LoggedCrash, int]]:

@@ -39,8 +39,10 @@ def why_no_commit(folders: Sequence[Path]) -> str:
         return "git is not installed"
     if reason := distrust_of(folders):
         return reason
-    if any(git_text(folder, "rev-parse", "--git-dir", allowed=128) for folder in folders):
-        return "the repository has no commit of the program"
+    for folder in folders:
+        with suppress(GitFailed):
+            git_text(folder, "rev-parse", "--git-dir")
+            return "the repository has no commit of the program"
     return "the program and the plan are in no git repository"
 
 
