@@ -98,7 +98,7 @@ class ResumedWorld(SystemWorld):
         self._crashed, self._lay_out = crashed, lay_out
         self.member_record.is_known = False
         self.program, self._progress.first_start_ns = crashed.program, crashed.first_start_ns
-        # Most such runs are thrown away. Whoever keeps one must mask its folder with `secrets`.
+        # Most such runs are thrown away. A caller that keeps one masks its folder with `secrets`.
         self._masks = RunSecrets(self._folder, is_guarded=False, patterns=())
 
     async def up(self) -> None:

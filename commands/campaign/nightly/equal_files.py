@@ -75,7 +75,7 @@ def _kept_files(store: Path) -> Iterator[tuple[Path, str]]:
     for parent, folders, files in os.walk(store):
         if "project.json" not in files:
             continue
-        with suppress(HarnessError):  # whoever needs that run says what is wrong with it
+        with suppress(HarnessError):  # a command that opens that run reports the damage
             if COPIES in folders and (project := read_project(Path(parent))):
                 for name in project.files.keys() - project.written:
                     yield Path(parent, COPIES, name), project.files[name]
