@@ -55,7 +55,7 @@ FURTHER = [
     Library("pypi", "libmdbx", "0.3.2", "mdbx"),
     Library("pypi", "ladybug", "0.22.0"),
     Library("pypi", "tantivy", "0.27.0"),
-    Library("crate", "fjall", "3.1.13"),
+    Library("crate", "fjall", "3.1.14"),
     Library("crate", "jammdb", "0.11.0"),
     Library("crate", "sled", "0.34.7"),
     Library("conda-forge", "git", "2.56.0"),
