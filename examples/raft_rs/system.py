@@ -72,6 +72,7 @@ class Client:
         return answer["ok"]
 
     def close(self) -> None:
+        self._lines.close()  # or it would keep the connection open
         self._socket.close()
 
     def read(self, key: str) -> Any:

@@ -89,13 +89,12 @@ class Client:
 
     def __init__(self, node: Node, value_bytes: int = 0, timeout_s: float | None = None) -> None:
         self._socket = socket.create_connection((node.address, node.port), timeout_s)
-        self._lines = self._socket.makefile("rwb")
+        self._lines = self._socket.makefile("rb")
         self._value_bytes = value_bytes
 
     def ask(self, *request: Any) -> Any:
         """Send a request, and return its result."""
-        self._lines.write(json.dumps(request).encode() + b"\n")
-        self._lines.flush()
+        self._socket.sendall(json.dumps(request).encode() + b"\n")
         line = self._lines.readline()
         if not line.endswith(b"\n"):
             raise ConnectionError("the connection was lost")
@@ -108,6 +107,7 @@ class Client:
         return answer["ok"]
 
     def close(self) -> None:
+        self._lines.close()  # or it would keep the connection open
         self._socket.close()
 
     def read(self, key: str) -> Any:
