@@ -38,7 +38,7 @@ def strikes_in_simulation() -> Iterator[list[Struck]]:
 
     def note(strike: strikes.Strike) -> None:
         frame = sys._getframe()
-        while frame and not {"slot", "now_ns", "action"} <= frame.f_locals.keys():
+        while frame and not {"slot", "now_ns", "action"} <= set(frame.f_locals):
             frame = frame.f_back
         if frame:  # else no node acts: a checker is opening the disk that one has left
             step = frame.f_locals

@@ -268,7 +268,7 @@ def _with_needed_rows(calls: Calls, model: str, kept: Column) -> Column:
         writing, reading = calls.kind != CallKind.READ, calls.kind != CallKind.WRITE
         size = -1
         while size != needed.sum():
-            size = needed.sum()
+            size = int(needed.sum())
             needed |= writing & np.isin(written, calls.value[needed & reading])
     else:
         needed |= ~np.isin(calls.kind, sorted(SEES_ONLY))
