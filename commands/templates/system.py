@@ -46,8 +46,7 @@ class Client:
 
     def __init__(self, node: Node) -> None:
         self.socket = socket.create_connection((node.address, node.port))
-        # In text mode each request would discard what the server has sent beyond its last answer.
-        self.lines = self.socket.makefile("rwb")
+        self.lines = self.socket.makefile("rb")
 
     def read(self, key: str) -> Any:
         """Return the value of `key`, or None."""
@@ -68,8 +67,7 @@ class Client:
 
     def ask(self, *request: Any) -> Any:
         """Send a request and return the answer."""
-        self.lines.write(json.dumps(request).encode() + b"\n")
-        self.lines.flush()
+        self.socket.sendall(json.dumps(request).encode() + b"\n")
         line = self.lines.readline().decode(errors="backslashreplace")
         if not line.endswith("\n"):
             raise ConnectionError("the connection was lost")
@@ -81,4 +79,5 @@ class Client:
 
     def close(self) -> None:
         """Close the connection."""
+        self.lines.close()
         self.socket.close()
