@@ -14,8 +14,9 @@ ROOT = Path(__file__).parents[3]
 RUN = """
 import signal, sys
 from pathlib import Path
+from reprise.cluster.worlds.linux import orphans
 from reprise.commands.cli import leftover_processes
-leftover_processes._GRACE_S = 0.1
+orphans._GRACE_S = 0.1
 sys.exit(leftover_processes.run_to_end([sys.executable, "-c", sys.argv[1]], Path("/")))
 """
 LEAVE = """
