@@ -7,8 +7,10 @@ import pytest
 from durations import FILE, recorded
 from tiers import TIERS
 
-BUDGETS_S = {"quick": 200, "gate": 10_000, "long": 25_000}
-"""Sums over all tests. On two cores the quick tests have two workers, and the others four."""
+BUDGETS_S = {"quick": 200, "gate": 1_800, "long": 25_000}
+"""Sums over all tests. On two cores the quick tests have two workers, and the others three. So
+the budget of the gate is ten minutes.
+"""
 HOW_TO_RECORD = f"record them in {FILE}: ./reprise test --store-durations FILE"
 
 

@@ -58,7 +58,8 @@ def command(
     tier = ["--long"] if long else []
     tier += [f"--part={part}" for part in parts]
     tier += [f"--since={since}"] if since else []
-    count = (os.cpu_count() or 1) + (0 if quick else 2)  # tests of real processes mostly wait
+    # One more worker uses the time in which real nodes wait. A further one would starve them.
+    count = (os.cpu_count() or 1) + (0 if quick else 1)
     workers = [] if {"-n", "--pdb", "-s"} & set(pytest_arguments) else ["-n", str(count)]
     pytest = [sys.executable, "-m", "pytest", *workers, *tier, *selection, *pytest_arguments]
     with hidden_python_path():

@@ -70,6 +70,7 @@ def failed_run():
     return str(run)
 
 
+@pytest.mark.long("nights")
 def test_an_old_regression_test_fails_with_its_bug_and_passes_without_it(bug, tmp_path):
     """A harmless edit does not turn it green."""
     files = sorted(tmp_path.glob("test_shrunk*.py"))
@@ -86,6 +87,7 @@ def test_an_old_regression_test_fails_with_its_bug_and_passes_without_it(bug, tm
         test(tmp_path / "store")
 
 
+@pytest.mark.long("nights")
 def test_an_old_cause_stays_open_after_a_harmless_edit_until_it_is_fixed(bug):
     """The first night measures the rate of its reproducer anew."""
     plan = Path("plan.toml")
@@ -98,6 +100,7 @@ def test_an_old_cause_stays_open_after_a_harmless_edit_until_it_is_fixed(bug):
     assert cause_after_a_night().state == "fixed"
 
 
+@pytest.mark.long("nights")
 @pytest.mark.parametrize("bug", ["bb0d2ea6"], indirect=True)
 def test_the_old_rate_of_a_reproducer_proves_no_fix(bug, monkeypatch):
     """With that rate two clean runs would do. The old rate of the entry proves none either."""
@@ -127,6 +130,7 @@ def test_a_replay_finds_the_old_cause_and_names_the_version_that_made_the_run(bu
     assert f"made by 0.1.0+{bug.version}" in printed.err
 
 
+@pytest.mark.long("nights")
 @pytest.mark.parametrize("bug", ["912d6c69"], indirect=True)
 def test_a_replay_confirms_a_fix_only_once_this_release_has_shrunk_the_run(bug, capsys):
     """Until then it is not known whether this release can show the bug at all."""

@@ -147,6 +147,10 @@ def test_a_replay_of_an_old_run_has_its_verdict(release, run, valid, tmp_path, c
     assert replay["valid"] is replay["valid_before"] is valid
 
 
+@pytest.mark.long(
+    "runs",
+    gate=["c943928d-explore-db/*/cause-1-options0", "791e0caf-explore-db/*/cause-1-options1"],
+)
 @pytest.mark.real
 @pytest.mark.parametrize(
     ("release", "folder", "options"),
@@ -163,6 +167,7 @@ def test_an_old_crash_state_still_fails_for_its_cause(release, folder, options, 
     assert run_command(["replay", str(state), "--quiet", *options]) == 0
 
 
+@pytest.mark.long("nights")
 @pytest.mark.real
 @pytest.mark.parametrize(("release", "deleted"), [("a0d16630", "nights"), ("bb0d2ea6", "memory")])
 def test_no_old_cause_is_new_in_the_next_night(release, deleted, tmp_path):
@@ -179,6 +184,7 @@ def test_no_old_cause_is_new_in_the_next_night(release, deleted, tmp_path):
     assert not [cause for cause in causes if len(cause.marks) == 2 and cause.state == "new"]
 
 
+@pytest.mark.long("nights")
 @pytest.mark.real
 def test_a_night_goes_on_from_the_memory_of_release_0_2_0(tmp_path):
     """It writes today's format, and changes nothing that was stored but the memory."""

@@ -126,6 +126,7 @@ async def on_the_simulated_disk(hosts):
     return trees
 
 
+@pytest.mark.long("simulator")
 @pytest.mark.parametrize("rule", ["ext4", "posix"])
 def test_both_disks_lose_the_same(rule: str, tmp_path: Path, require) -> None:
     """In every case something is lost, and with a seed both tear alike."""

@@ -207,6 +207,7 @@ def test_clients_are_cut_off_and_nodes_are_not() -> None:
     world.kernel.run(between_up_and_down(world, statement))
 
 
+@pytest.mark.long("reference")
 @pytest.mark.real
 @pytest.mark.slow
 def test_open_files_are_limited_also_after_a_restart(tmp_path: Path) -> None:

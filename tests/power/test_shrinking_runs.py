@@ -327,6 +327,7 @@ def test_a_run_without_a_failure_is_refused(
     assert not (run / "shrunk").exists()
 
 
+@pytest.mark.long("reference")
 @pytest.mark.real
 def test_killed_shrinking_continues(run: Path) -> None:
     """A kill loses at most the run under way."""

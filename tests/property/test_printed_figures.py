@@ -229,6 +229,7 @@ def assert_guarantees_are_true(text, *runs):
         assert numbers(pattern, text) == (figures if figures[0] else []), pattern
 
 
+@pytest.mark.long("runs")
 @pytest.mark.real
 def test_the_figures_of_the_main_job_equal_naive_counts(tmp_path, capsys):
     """They are the sums of a simulated seed and of real processes, which restart once at a halt."""
@@ -293,6 +294,7 @@ def test_the_figures_of_the_cluster_equal_naive_counts(tmp_path, thorough):
     assert not verdicts["INVALID"]
 
 
+@pytest.mark.long("runs")
 @pytest.mark.real
 def test_the_figures_of_a_system_equal_naive_counts(tmp_path, thorough):
     """Each run of a system also ends with a power loss."""

@@ -56,6 +56,7 @@ def with_bug(file: str, store: Path, seed: int = 1) -> dict:
     return reprise.run("set", system=file, world="sim", **more).data["checkers"]["assertions"]
 
 
+@pytest.mark.long("runs")
 def test_a_false_always_is_a_finding_with_its_message_and_line(system, tmp_path) -> None:
     """The second process of the node finds that a power loss took the log."""
     verdicts = (with_bug(system(), tmp_path, seed) for seed in range(1, 11))
@@ -68,6 +69,7 @@ def test_a_false_always_is_a_finding_with_its_message_and_line(system, tmp_path)
     assert f'server.py:{line}, with {{"lines":' in found["what"]
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     "words",
     [

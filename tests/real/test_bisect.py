@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.slow, pytest.mark.real]
+pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.long("nights")]
 
 PROGRAMS = Path(__file__).parents[1] / "support" / "programs"
 BUILD = "mkdir -p build && cc -o build/tally tally.c"
@@ -79,7 +79,6 @@ def test_the_commit_of_one_signature_is_found(failure):
     assert {path: path.stat().st_mtime_ns for path in folder.rglob("*")} == before
 
 
-@pytest.mark.long("nights", gate=["false-does not build"])
 @pytest.mark.parametrize(("build", "words"), [("true", "tally"), ("false", "does not build")])
 def test_todays_program_never_stands_in_for_a_commit(failure, build, words):
     """A build that makes no program ends the bisection at once, with the reason."""
@@ -111,7 +110,6 @@ CLIENT = """
 """
 
 
-@pytest.mark.long("nights")
 @pytest.mark.parametrize("file", ["echo.py", "mydb.py"])
 def test_a_stricter_rule_finds_the_older_commit_with_the_bug(tmp_path, file):
     """The rule comes from today, also if it shares its file with the client."""
@@ -136,7 +134,6 @@ def test_a_stricter_rule_finds_the_older_commit_with_the_bug(tmp_path, file):
     assert (code, [*result["candidates"].values()]) == (0, ["bug"]), result
 
 
-@pytest.mark.long("nights")
 def test_without_an_overlay_the_last_build_is_that_of_the_checkout(failure, tmp_path):
     """Also if the bisection fails, since the bad commit does not build."""
     folder, run = failure
@@ -158,7 +155,6 @@ def test_the_budget_ends_a_build_that_hangs(failure):
     assert (code, result["end"], result["commit"]) == (2, "budget", None)
 
 
-@pytest.mark.long("nights")
 def test_the_second_cause_of_a_run_is_shrunk_into_its_own_folder(failure):
     """A part of its signature names it."""
     folder, run = failure

@@ -70,6 +70,7 @@ def failure(tmp_path_factory):
     return copy, summary
 
 
+@pytest.mark.long("nights")
 def test_a_run_has_the_commit_of_the_checkout(failure):
     """The index of its store shows it."""
     copy, summary = failure
@@ -105,6 +106,7 @@ def test_a_commit_of_another_harness_runs_in_that_and_a_broken_one_is_skipped(fa
     assert "SyntaxError" in broken["runs"]["error"]
 
 
+@pytest.mark.long("nights")
 def test_a_reprise_without_its_repository_says_so(failure, tmp_path):
     """The repository around the current folder is not taken for it."""
     copy, summary = failure

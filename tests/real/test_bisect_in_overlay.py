@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.slow, pytest.mark.real]
+pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.long("nights")]
 
 COMMAND = [sys.executable, "-P", "-m", "reprise.commands.cli"]
 WITHOUT_ROOT = ["unshare", "--user", "--map-user=1000", "--map-group=1000"]
@@ -88,7 +88,6 @@ def installing(top, **named):
     return checkout
 
 
-@pytest.mark.long("nights", gate=["sim-without-root"])
 @pytest.mark.parametrize("prefix", [(), WITHOUT_ROOT], ids=["as-given", "without-root"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_an_installed_program_is_that_of_each_commit_and_afterwards_todays(tmp_path, world, prefix):
@@ -101,7 +100,6 @@ def test_an_installed_program_is_that_of_each_commit_and_afterwards_todays(tmp_p
     assert (tmp_path / "installed/answers.py").stat().st_mtime_ns == before
 
 
-@pytest.mark.long("nights")
 def test_an_editable_install_in_the_checkout_leads_to_each_commit(tmp_path):
     """The environment and the store lie in the checkout, and in no commit."""
     checkout = Checkout(tmp_path, tmp_path / "empty")
@@ -118,7 +116,6 @@ def test_an_editable_install_in_the_checkout_leads_to_each_commit(tmp_path):
     assert blamed(checkout.night()) == "Invent a value"
 
 
-@pytest.mark.long("nights")
 def test_a_copy_that_no_build_renews_is_named_and_nothing_is_claimed(tmp_path):
     """Every commit runs the copy that the user has made by hand."""
     checkout = installing(tmp_path)
@@ -131,7 +128,6 @@ def test_a_copy_that_no_build_renews_is_named_and_nothing_is_claimed(tmp_path):
     assert "../installed/answers.py" in result["obstacle"]
 
 
-@pytest.mark.long("nights")
 def test_a_commit_whose_build_installs_nothing_is_not_blamed_for_todays_program(tmp_path):
     """It is the one before the guilty commit."""
     build = f"test -e off || cp src/answers.py {tmp_path}/installed/"
@@ -175,7 +171,6 @@ def stop_in_old_build(checkout, ending, keys=""):
     checkout.build = plain
 
 
-@pytest.mark.long("nights")
 @pytest.mark.parametrize("ending", [signal.SIGTERM, signal.SIGKILL])
 def test_a_night_that_is_stopped_in_an_old_build_leaves_todays_program(tmp_path, ending):
     """The build ends with it."""
@@ -184,7 +179,6 @@ def test_a_night_that_is_stopped_in_an_old_build_leaves_todays_program(tmp_path,
     assert WRONG in (tmp_path / "installed/answers.py").read_text()
 
 
-@pytest.mark.long("nights")
 def test_the_last_upload_is_todays_and_no_log_has_its_password(tmp_path):
     """The night is stopped after the build of the good commit has uploaded that."""
     password = "Gq7Lm2Xv9Tz4Rk8w"
@@ -250,7 +244,6 @@ def without_overlays(checkout):
     checkout.environment["PATH"] = f"{folder}:{os.environ['PATH']}"
 
 
-@pytest.mark.long("nights")
 def test_without_overlays_a_night_builds_old_commits_only_on_request(tmp_path):
     """Then even a killed bisection leaves no program that the next night would test."""
     checkout, asked = installing(tmp_path), 'bisect = "1h"'

@@ -14,10 +14,12 @@ from tally_checkout import COMMAND, IN_CHECKPOINT, REPLAYS, Checkout, bugs
 
 from reprise.commands.campaign.repeating import look_into
 from reprise.commands.campaign.repeating.interface import ReplayInspection
+from reprise.commands.campaign.shrink import simulated
+from reprise.commands.cli.error_handling import run_command
 from reprise.commands.cli.find_run import chosen_run
 from reprise.harness.store import open_run
 
-pytestmark = [pytest.mark.slow, pytest.mark.real]
+pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.long("nights")]
 
 BUILD = "mkdir -p build && cc -g -o build/tally tally.c"
 KEYS = 'bisect = "1h"\naccept = "known.txt"'
@@ -48,8 +50,12 @@ def checkout(tmp_path_factory):
     checkout.guilty = checkout.commit("Guilty", REPLAYS)
     checkout.night(KEYS, BUILD)
     [checkout.name] = bugs(checkout)
-    # A whole shrink takes minutes. This is time for its first run even on a busy machine.
-    assert reprise(checkout, "shrink", checkout.name, "--budget", "25s").returncode == 0
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(checkout.folder)
+        # A whole shrink takes minutes. This one ends with the first run that fails.
+        patch.setattr(simulated, "_reduce", lambda _, starts, runs: runs.first(starts))
+        words = ["shrink", checkout.name, "--budget", "1h", "--store", str(checkout.store)]
+        assert run_command(words) == 0
     return checkout
 
 

@@ -94,6 +94,7 @@ def test_a_failure_shows_finding_report_and_replay(chaos) -> None:
     assert shlex.split(found["reproduce"]) == [str(ROOT / "reprise"), "replay", str(stored.folder)]
 
 
+@pytest.mark.long("runs")
 def test_unknown_is_no_pass_unless_it_is_expected(chaos, tmp_path) -> None:
     """The scenario file stands beside the test."""
     (tmp_path / "idle.toml").write_text('workload = "set"\n[stimuli]\nnever = 1\n')
@@ -104,7 +105,7 @@ def test_unknown_is_no_pass_unless_it_is_expected(chaos, tmp_path) -> None:
     assert (result.valid, bool(result)) == ("unknown", False)
 
 
-@pytest.mark.long("runs", gate=["given1-reprise: .*nemisis", "given2-expect: give 'valid',*"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     ("given", "words"),
     [
@@ -122,6 +123,7 @@ def test_an_expected_failure_is_neither_a_pass_nor_a_mistake(chaos, given, words
         chaos.search("set", **given)
 
 
+@pytest.mark.long("runs")
 def test_a_program_searches_replays_and_shrinks(tmp_path) -> None:
     """Each function takes what the one before it returned."""
     options = {"durability": "data"}

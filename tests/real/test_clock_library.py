@@ -138,6 +138,7 @@ def test_a_clock_that_drifts_runs_at_another_rate(program: Program) -> None:
     assert (lead_ns - first_lead_ns) / (ended_ns - began_ns) == pytest.approx(0.5, abs=0.05)
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     "wait", ["event", "semaphore", "condition", "mutex", "sleep_until"], ids=str
 )

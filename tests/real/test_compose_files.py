@@ -109,7 +109,7 @@ def under_compose(tmp_path_factory):
     return {node: seen_in(text) for node, text in logs.items()}
 
 
-@pytest.mark.long("containers", gate=["sim"])
+@pytest.mark.long("containers")
 @pytest.mark.parametrize("world", ["local", "sim", "docker"])
 def test_an_image_sees_what_it_sees_under_compose(tmp_path, under_compose, world):
     """Arguments, variables, user, names, volumes and files after a restart. The host's stay."""
@@ -125,7 +125,7 @@ def test_an_image_sees_what_it_sees_under_compose(tmp_path, under_compose, world
     assert result.valid is not False, result.data["evidence"]
 
 
-@pytest.mark.long("containers", gate=["sim"])
+@pytest.mark.long("containers")
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_a_power_loss_reaches_files_outside_volumes(tmp_path, monkeypatch, world):
     """Writes that were not synced are lost; those among installed programs earn no pass."""
@@ -146,6 +146,7 @@ def test_a_power_loss_reaches_files_outside_volumes(tmp_path, monkeypatch, world
         assert result.valid is False
 
 
+@pytest.mark.long("containers")
 def test_a_replay_has_the_variables_of_its_run_and_knows_its_image(tmp_path, monkeypatch):
     """It says when the image is another, or is missing."""
     monkeypatch.setenv("SYNC", "no")
@@ -213,7 +214,7 @@ def shop(tmp_path) -> Path:
     return tmp_path / "shop/compose.yaml"
 
 
-@pytest.mark.long("containers", gate=["docker", "sim"])
+@pytest.mark.long("containers")
 @pytest.mark.parametrize("world", ["local", "sim", "docker"])
 def test_the_project_is_the_one_that_compose_would_start(shop, world):
     """It has an override, a profile, a fixed address, a sidecar and mounts that overlap."""
@@ -242,6 +243,7 @@ def test_the_kept_copy_of_such_a_project_replays(shop, tmp_path, monkeypatch):
     ]
 
 
+@pytest.mark.long("containers")
 def test_a_job_that_cannot_start_ends_the_run_with_its_log(tmp_path):
     """The message names the node and the reason."""
     job = "  job: {image: reprise-example-redis, command: id, user: who, x-reprise: {job: true}}\n"
@@ -266,6 +268,7 @@ def test_a_mount_of_a_missing_file_is_named(tmp_path):
     assert "redis.cnf does not exist" in loading.load_deployment(file).notes[-1]
 
 
+@pytest.mark.long("containers")
 def test_a_job_may_wait_by_restarts_and_need_not_be_declared(tmp_path):
     """It fails once, and then ends well although it is never healthy."""
     job = """  job:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("containers")]
 
 ROOT = Path(__file__).parents[2]
 SERVER = "redis-server --protected-mode no"
@@ -66,7 +66,6 @@ def verdict(tmp_path, require):
     return after_killing
 
 
-@pytest.mark.long("containers")
 def test_a_valid_compose_project_has_ticks_and_a_history_for_each_store(verdict, tmp_path):
     """Its worker ends with exit code 0 during the outage, and never opens the port it declares."""
     script = "sleep 0.5; while redis-cli -h a ping >/dev/null; do sleep 0.2; done"
@@ -86,7 +85,6 @@ def test_a_valid_compose_project_has_ticks_and_a_history_for_each_store(verdict,
     assert "has several stores" in reprise(tmp_path, "check", whole, "--model", "set")
 
 
-@pytest.mark.long("containers")
 @pytest.mark.parametrize("is_mounted", [True, False], ids=["mounted", "in the image"])
 @pytest.mark.parametrize(("handled", "start"), [("OSError", "VALID"), ("KeyError", "INVALID")])
 def test_the_script_in_a_container_tells_whether_a_traceback_was_survived(
@@ -120,7 +118,6 @@ def test_a_store_that_loses_data_and_a_stuck_application_are_both_named(verdict)
     assert "app does not serve again within 2 s after the last fault: its port 6379" in said
 
 
-@pytest.mark.long("containers")
 def test_a_port_that_only_accepts_fails_and_one_of_a_setup_is_not_demanded(verdict):
     """After its restart `app` listens, but is stopped; `slow` comes back while that is checked."""
     hang = "until redis-cli ping; do sleep 0.01; done; kill -STOP $$!; sleep 99"
@@ -136,7 +133,6 @@ def test_a_port_that_only_accepts_fails_and_one_of_a_setup_is_not_demanded(verdi
     assert "more like it" not in said
 
 
-@pytest.mark.long("containers")
 @pytest.mark.parametrize(
     ("seconds", "start", "advice"),
     [
@@ -160,7 +156,6 @@ def test_a_port_that_closes_is_no_pass_until_the_file_names_another(
     assert advised.startswith("VALID"), advised
 
 
-@pytest.mark.long("containers")
 def test_a_port_that_only_a_restart_opens_is_named_as_not_checked(verdict):
     """The second start listens on port 7000 while it recovers."""
     recovery = f"mkdir /lock || {{ {SERVER} --port 7000 & sleep 1; kill $$!; }}"
@@ -172,7 +167,6 @@ def test_a_port_that_only_a_restart_opens_is_named_as_not_checked(verdict):
     assert "port 7000 of app was not checked" in said
 
 
-@pytest.mark.long("containers")
 def test_two_stores_that_are_taken_for_one_get_the_line_that_separates_them(verdict):
     """They differ before the first fault."""
     said = verdict("a", a=SAFE, b=SAFE)

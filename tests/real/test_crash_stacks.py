@@ -129,7 +129,7 @@ def failed_run(folder: Path, program: str, steps: list[str], command: str = "run
     return (folder / "store" / "latest").resolve()
 
 
-@pytest.mark.long("simulator", gate=["python-acknowledge", "-g-append_to_log"])
+@pytest.mark.long("simulator", gate=["-g-append_to_log"])
 @pytest.mark.parametrize("function", STEPS)
 @pytest.mark.parametrize("program", ["python", "-g"])
 def test_a_search_names_the_line_of_the_armed_call(tmp_path, capsys, program, function):

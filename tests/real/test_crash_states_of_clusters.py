@@ -57,6 +57,7 @@ def subclass(folder, *lines):
     return str(folder / "store.py")
 
 
+@pytest.mark.long("explore")
 def test_an_exploration_counts_its_states_and_keeps_none_that_pass(tmp_path):
     """The store has no defect. The path of a socket would not fit below this temporary folder."""
     (temporary := tmp_path / ("tmp" * 30)).mkdir()
@@ -100,6 +101,7 @@ def test_states_share_old_files_and_a_kept_one_has_them_all(tmp_path):
     assert "1 of 1 repeats failed again" in command("replay", result.folder, "--times", 1).stdout
 
 
+@pytest.mark.long("explore")
 def test_a_crash_within_an_install_is_found_shown_and_replayed_from_a_copy(tmp_path):
     """A copy has neither the times nor the modes of the files."""
     result = states_of(CATCHING_UP, tmp_path / "store", defect="commit_before_snapshot")

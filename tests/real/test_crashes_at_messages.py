@@ -32,7 +32,7 @@ def episode(*steps):
     return [{"f": "episode", "when": {"kind": "at", "time_s": 0.2}, "value": value}]
 
 
-@pytest.mark.long("explore", gate=["*-sim-kill"])
+@pytest.mark.long("explore")
 @pytest.mark.parametrize("how", ["kill", "power"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 @pytest.mark.parametrize(("side", "valid"), [("before", True), ("after", False)])
@@ -68,7 +68,7 @@ def test_a_crash_before_an_answer_leaves_the_work_done(tmp_path, world):
     assert unanswered & {*last_read.value}
 
 
-@pytest.mark.long("explore", gate=["applies again-sim"])
+@pytest.mark.long("explore")
 @pytest.mark.parametrize("world", ["sim", "local"])
 @pytest.mark.parametrize("mistake", ["applies again", "none"])
 def test_the_first_single_crashes_come_at_the_work_among_heartbeats(tmp_path, world, mistake):

@@ -233,6 +233,7 @@ async def run_from_disk(hosts, program: str) -> None:
     await asyncio.sleep(60)
 
 
+@pytest.mark.long("simulator")
 def test_gdb_shows_threads_in_awkward_places_of_a_program_on_the_disk(require, tmp_path) -> None:
     """One waits for a lock, one in vfork, and the first has exited."""
     require("gdb", "shows the stacks")

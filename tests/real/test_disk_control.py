@@ -33,7 +33,7 @@ def run(workload, store, outside="", fault=POWER_LOSS, habit="", *, elsewhere=""
     return reprise.run(workload, store=store, faults=faults, options=options, **SHORT | settings)
 
 
-@pytest.mark.long("disks", gate=["set", "jobs"])
+@pytest.mark.long("disks")
 @pytest.mark.parametrize("workload", WRITES)
 def test_records_beside_the_disk_earn_no_pass(workload, tmp_path):
     """The same store passes with its records on the disk, and its control leaves nothing."""
@@ -45,7 +45,7 @@ def test_records_beside_the_disk_earn_no_pass(workload, tmp_path):
     assert not (inside.folder / "disk-control").exists()
 
 
-@pytest.mark.long("disks", gate=["local"])
+@pytest.mark.long("disks")
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_one_workload_with_its_records_elsewhere_is_enough(world, tmp_path):
     """All other data of the joint run goes with the disks."""
@@ -57,7 +57,7 @@ def test_one_workload_with_its_records_elsewhere_is_enough(world, tmp_path):
     assert "answered counter/read with" in result.findings[0]["what"]
 
 
-@pytest.mark.long("disks", gate=["set-sim"])
+@pytest.mark.long("disks")
 @pytest.mark.parametrize("world", ["local", "sim"])
 @pytest.mark.parametrize("workload", ["set", "jobs"])
 def test_an_index_on_the_disk_is_not_enough(workload, world, tmp_path):
@@ -69,6 +69,7 @@ def test_an_index_on_the_disk_is_not_enough(workload, world, tmp_path):
     assert "it was gone when only log in the nodes' folders" in indexed.findings[0]["what"]
 
 
+@pytest.mark.long("disks")
 def test_the_ids_of_requests_belong_on_the_disk_too(tmp_path):
     """All elements are there, and only the workload's own repeats show what is missing."""
     result = run("repeat", tmp_path, habit="ids")
@@ -78,6 +79,7 @@ def test_the_ids_of_requests_belong_on_the_disk_too(tmp_path):
     assert "took effect 2 times" in result.findings[0]["what"]
 
 
+@pytest.mark.long("disks")
 def test_a_file_that_cannot_be_put_back_is_named(tmp_path):
     """The records lie outside the node's folder, and go with their index."""
     result = run(
@@ -99,7 +101,7 @@ def test_every_workload_passes_its_own_ending_beside_a_file_that_no_start_needs(
     assert result.valid is True, result.findings
 
 
-@pytest.mark.long("disks", gate=["moves-at-start-sim", "moves-later-sim"])
+@pytest.mark.long("disks")
 @pytest.mark.parametrize("world", ["local", "sim"])
 @pytest.mark.parametrize("habit", ["moves-at-start", "moves-later"])
 def test_records_that_leave_the_disk_later_earn_no_pass(habit, world, tmp_path):
@@ -113,16 +115,19 @@ def test_records_that_leave_the_disk_later_earn_no_pass(habit, world, tmp_path):
     assert NOT_ON_DISKS in result.findings[0]["what"]
 
 
+@pytest.mark.long("disks")
 def test_a_run_that_touches_no_disk_needs_no_control(tmp_path):
     """A kill loses nothing, wherever the files are."""
     assert run("set", tmp_path, "add", {**POWER_LOSS, "f": "kill"}).valid is True
 
 
+@pytest.mark.long("disks")
 def test_a_replay_has_the_verdict_of_the_control_too(tmp_path):
     """It would differ from its run otherwise."""
     assert reprise.replay(run("set", tmp_path, "add")).data["identical"]
 
 
+@pytest.mark.long("disks")
 @pytest.mark.parametrize(
     ("option", "code"), [("outside=add", 2), ("habit=moves-at-start", 2), ("outside=", 0)]
 )

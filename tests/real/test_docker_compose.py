@@ -38,6 +38,7 @@ def ask(node, *words):
     )
 
 
+@pytest.mark.long("containers")
 def test_five_nodes_come_up_and_answer(require):
     """One node reads what was written at another, also after a kill and a restart."""
     require("compose", "starts five nodes")

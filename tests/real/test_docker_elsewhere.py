@@ -45,7 +45,7 @@ def test_a_missing_process_has_exited_only_if_the_daemon_says_so(
         daemon.require_visible(running)
 
 
-@pytest.mark.long("containers", gate=["system"])
+@pytest.mark.long("containers")
 @pytest.mark.real
 @pytest.mark.slow
 @pytest.mark.parametrize(

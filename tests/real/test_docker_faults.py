@@ -22,7 +22,7 @@ from reprise.commands.campaign.reference.world_abilities import CAPABILITIES
 from reprise.harness.scenario import Scenario
 from reprise.workloads.reference.leader_client import LeaderConnection
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("containers")]
 
 MS = 1_000_000
 SECOND = 1000 * MS
@@ -121,7 +121,6 @@ def test_every_fault_takes_effect_in_containers(tmp_path: Path) -> None:
     world.run(main())
 
 
-@pytest.mark.long("containers")
 def test_a_missing_fsync_is_found_in_containers(tmp_path: Path, require: Any) -> None:
     """Nothing need be lost: the ledger of the disk shows that the node's claim is false."""
     require("fuse", "mounts disks that lose power")

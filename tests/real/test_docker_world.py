@@ -85,6 +85,7 @@ print(encrypt(bytes(32), bytes(12), b"").hex())
 """Prints the tag of a known AES-256-GCM vector."""
 
 
+@pytest.mark.long("containers")
 def test_a_node_may_do_nothing_but_write_its_folder(tmp_path, client):
     """It is not root, has no capability and gains none; its image has the cipher but not the
     harness.
@@ -209,6 +210,7 @@ def test_clients_are_cut_off_and_peers_are_not(tmp_path):
     assert world.trace()
 
 
+@pytest.mark.long("containers")
 def test_a_partition_holds_across_a_restart(tmp_path):
     """It is made while a node is down, and no packet crosses it: two nodes elect nobody."""
     world = docker_lab.world(tmp_path / "run", config("n1", "n2"))
@@ -236,6 +238,7 @@ def test_a_partition_holds_across_a_restart(tmp_path):
     in_world(world, scenario)
 
 
+@pytest.mark.long("containers")
 @pytest.mark.second_python
 def test_a_mounted_disk_loses_power_under_a_container(tmp_path, require):
     """A node that is not root works on the mount; power losses there and at a crash point lose

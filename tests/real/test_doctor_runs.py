@@ -65,6 +65,7 @@ def images_of_probes() -> set[bytes]:
     return set(subprocess.check_output(["docker", "images", "--quiet", "reprise-doctor"]).split())
 
 
+@pytest.mark.long("runs")
 def test_every_way_in_works_here_and_nothing_stays(require, tmp_path: Path) -> None:
     """No file, mount or image is left."""
     require("compose", "is a way in")
@@ -96,6 +97,7 @@ def test_an_interrupted_doctor_leaves_nothing(tmp_path: Path, number: int, code:
     assert [*tmp_path.iterdir()] == []
 
 
+@pytest.mark.long("runs")
 def test_a_disk_that_cannot_set_times_does_not_work(monkeypatch, tmp_path: Path) -> None:
     """It can be mounted and written, but PostgreSQL would not start on it."""
     (tmp_path / "sitecustomize.py").write_text(BROKEN_DISK)

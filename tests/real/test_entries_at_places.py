@@ -39,7 +39,7 @@ def run(store, *faults, mistake="none", system=fragile.__file__, world="sim"):
     )
 
 
-@pytest.mark.long("explore", gate=["sim"])
+@pytest.mark.long("explore")
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_a_run_tells_the_places_of_each_phase_apart(tmp_path, world):
     """What a clean stop does is no place, and the writes after a start are not part of it."""
@@ -66,7 +66,7 @@ def test_the_entry_for_its_place_shows_a_planted_bug(tmp_path, mistake):
     assert main(["replay", str(result.folder), f"--store={tmp_path}"]) == Exit.VALID
 
 
-@pytest.mark.long("explore", gate=["sim"])
+@pytest.mark.long("explore")
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_the_correct_store_passes_these_entries_and_only_those_that_struck_are_done(
     tmp_path, world
@@ -83,7 +83,7 @@ def test_the_correct_store_passes_these_entries_and_only_those_that_struck_are_d
     assert facts["everyday_faults_without_effect"] == {f"system: {missed}": 1}
 
 
-@pytest.mark.long("explore", gate=["sim"])
+@pytest.mark.long("explore")
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_each_child_gets_its_turn_although_the_killed_ones_are_replaced(tmp_path, world):
     """The history says which one it was."""

@@ -21,7 +21,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("installations")]
 
 SCRIPT = Path(__file__).parents[2] / "reprise"
 
@@ -335,7 +335,6 @@ def test_the_python_path_of_the_user_is_ignored(checkout: Checkout, tmp_path: Pa
     assert checkout.run("doctor", PYTHONPATH=str(stranger.parent)).returncode == 0
 
 
-@pytest.mark.long("installations")
 def test_a_start_that_was_killed_at_any_moment_leaves_nothing_behind(checkout: Checkout) -> None:
     """The next start works, and only .venv holds packages: the machine's own Python is as
     it was.

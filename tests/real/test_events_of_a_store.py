@@ -56,6 +56,7 @@ def raft_findings(result):
     ]
 
 
+@pytest.mark.long("runs")
 def test_the_correct_store_prints_every_kind_and_raises_no_alarm_with_spoilt_lines(tmp_path):
     """They come late, are garbled or lost in a kill, or lack fields."""
     result = run(tmp_path, [*RESTARTS, *FAILOVER])
@@ -67,6 +68,7 @@ def test_the_correct_store_prints_every_kind_and_raises_no_alarm_with_spoilt_lin
     assert [what for seed in range(20) for what in unreliable_lines.alarms(trace, seed)] == []
 
 
+@pytest.mark.long("runs", gate=["sim"])
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_a_vote_that_is_not_stored_shows_at_the_first_restart(world, tmp_path):
     """No client sees anything wrong."""
@@ -77,6 +79,7 @@ def test_a_vote_that_is_not_stored_shows_at_the_first_restart(world, tmp_path):
     assert raft_findings(result) == [("persistence", "vote")]
 
 
+@pytest.mark.long("runs")
 def test_an_acknowledgement_before_the_fsync_shows_when_one_follower_loses_power(tmp_path):
     """The others still have the entry, so no client sees the loss."""
     early = "self.network.flush()\n            self.sync_log()\n"
@@ -88,6 +91,7 @@ def test_an_acknowledgement_before_the_fsync_shows_when_one_follower_loses_power
     assert raft_findings(result) == [("persistence", "entry")]
 
 
+@pytest.mark.long("runs")
 def test_a_state_that_a_restart_changes_breaks_the_guarantee_of_replays(tmp_path):
     """The ceiling of the clock is no part of `local_state`."""
     source = planted(tmp_path, "replica.py", '"register", "clock", ', '"register", ')

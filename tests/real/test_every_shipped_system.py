@@ -31,7 +31,7 @@ FIRST_FILES = {"rabbitmq": "rabbit@n1-feature_flags", "zookeeper": "version-2/sn
 """These systems never sync that file, and do not start without it."""
 
 
-@pytest.mark.long("systems", gate=["etcd-local", "redis-local", "pysyncobj-sim"])
+@pytest.mark.long("systems", gate=["etcd-local"])
 @pytest.mark.parametrize(
     ("system", "world"), [(name, "local") for name in SYSTEMS] + [(name, "sim") for name in LOSING]
 )
@@ -181,7 +181,7 @@ def test_a_replica_of_postgresql_rejoins_after_a_power_loss_during_its_handshake
     assert "could not connect to the primary server" in log
 
 
-@pytest.mark.long("systems", gate=["etcd", "redis"])
+@pytest.mark.long("systems", gate=["redis"])
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_a_system_keeps_its_data_on_its_disks(tmp_path, system, require):
     """Its searches rely on this test, and make no disk control of their own."""

@@ -49,7 +49,7 @@ def test_the_table_has_every_workload():
     assert {*METHODS} == {*JOINABLE}
 
 
-@pytest.mark.long("systems", gate=["counter"])
+@pytest.mark.long("systems")
 @pytest.mark.parametrize("workload", METHODS)
 def test_a_missing_fsync_is_found_shrunk_and_traced_to_its_commit(workload, tmp_path):
     """The client has no method of another workload. The store passes before that commit."""

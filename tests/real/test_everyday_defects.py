@@ -77,6 +77,7 @@ def test_an_entry_shows_its_defect_and_the_twin_passes(tmp_path, design):
     assert main(["replay", str(failed.folder), f"--store={tmp_path}"]) == Exit.VALID
 
 
+@pytest.mark.long("runs")
 def test_a_stuck_worker_is_judged_before_the_next_entry_restarts_it(tmp_path):
     """The closing crash is left out too."""
     result = run(tmp_path, "half-open", "yes", "worker: kill")

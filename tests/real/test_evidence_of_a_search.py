@@ -55,6 +55,7 @@ def test_a_setting_that_moves_the_records_off_the_disk_gets_its_own_control(tmp_
     assert "the data is not on the disks" in str(found["evidence"])
 
 
+@pytest.mark.long("runs")
 def test_a_pass_counts_the_tracebacks_of_all_seeds_and_keeps_a_run(tmp_path, capsys):
     """Each start logs one."""
     words = ["--seeds", "2", "--nodes", "1", "--nemesis", "none", "--time-limit", "0.5"]

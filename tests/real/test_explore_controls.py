@@ -10,7 +10,7 @@ from explored_programs import LONG, explored
 import reprise
 from reprise.cluster.worlds.linux import abi
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("explore")]
 
 RUN = "for n in 1 2; do echo $n >>{data}/log; sync {data}/log {data}; echo $n; done"
 

@@ -18,7 +18,7 @@ import reprise
 from reprise.commands.campaign.explore.program.stored_causes import check_again, fails_alike
 from reprise.harness.records.crash_causes import read_cause
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("explore")]
 
 RIGHT = "for n in 1 2; do echo $n >>{data}/db; sync {data}/db; echo $n; done"
 EARLY = "for n in 1 2; do echo $n >>{data}/db; echo $n; sync {data}/db; done"
@@ -36,7 +36,6 @@ def explore(tmp_path, monkeypatch):
     return in_the_folder
 
 
-@pytest.mark.long("explore", gate=["run0-False"])
 @pytest.mark.parametrize(
     ("run", "valid"),
     [
@@ -56,7 +55,6 @@ def test_an_acknowledgement_counts_when_the_program_writes_it(explore, run, vali
     assert valid != "unknown" or "held output back" in found["unknown"][0]
 
 
-@pytest.mark.long("explore", gate=["echo >{data}/link/wal-cat*"])
 @pytest.mark.parametrize(
     ("writes", "reads", "named"),
     [
@@ -85,7 +83,6 @@ def test_data_outside_the_folder_makes_the_verdict_unknown(explore, writes, read
 PYTHON = f"{sys.executable} -Sc"
 
 
-@pytest.mark.long("explore", gate=["files", "interpreter"])
 @pytest.mark.parametrize(
     ("writes", "reads", "named"),
     [
@@ -164,7 +161,6 @@ def test_a_count_that_is_ignored_loses_data_in_a_short_write(explore, write):
     assert cause["entry"].startswith("error not handled: short write db")
 
 
-@pytest.mark.long("explore", gate=["*-/copy"])
 @pytest.mark.parametrize(
     ("run", "check", "remark"),
     [
@@ -183,7 +179,6 @@ def test_steps_that_get_in_each_others_way_are_no_finding(explore, monkeypatch, 
     assert remark in "".join(found["remarks"])
 
 
-@pytest.mark.long("explore", gate=["False"])
 @pytest.mark.parametrize("as_function", [False, True])
 def test_no_daemon_outlives_its_step(explore, tmp_path, as_function):
     """Each holds a lock that the next step needs."""
@@ -271,7 +266,6 @@ def test_a_known_cause_is_accepted_until_it_is_fixed(explore, tmp_path):
     assert entry in Path(fixed["report"]).read_text()
 
 
-@pytest.mark.long("explore")
 def test_a_cause_travels_with_its_check_and_a_broken_check_reproduces_nothing(tmp_path):
     """The script needs a second file. Broken, it fails just as it did on the image."""
     (project := tmp_path / "project" / "tools").mkdir(parents=True)
@@ -289,7 +283,6 @@ def test_a_cause_travels_with_its_check_and_a_broken_check_reproduces_nothing(tm
     assert (kept.returncode, "has kept" in kept.stdout) == (0, True), kept.stderr
 
 
-@pytest.mark.long("explore")
 def test_a_replay_that_fails_in_another_way_says_so(tmp_path):
     """Another number is no other way."""
     (words := tmp_path / "words").write_text("3 rows are lost")
@@ -349,7 +342,6 @@ def test_the_bug_of_an_exploration_is_new_accepted_fixed_and_back(tmp_path):
     assert [night(script)[0] for script in (RIGHT, EARLY)] == [(0, "fixed"), (1, "back")]
 
 
-@pytest.mark.long("explore")
 def test_an_exploration_is_an_entry_of_a_night(tmp_path):
     """Its files are beside the plan, and the night's copy of a cause replays."""
     (plans := tmp_path / "plans").mkdir()

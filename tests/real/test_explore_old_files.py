@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from explored_programs import command, explored
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("explore")]
 
 PREPARE = "cd {data}; mkdir old; for name in a b c d; do echo $name >old/$name; done"
 RUN = "cd {data}; echo 1 >>old/d; sync old/d; echo one; echo 2 >>old/d; echo two"

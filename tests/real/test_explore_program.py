@@ -19,7 +19,7 @@ import pytest
 from explored_programs import LONG, command, explored
 
 import reprise
-from reprise.commands.campaign.explore.program import first_run, workers, workplace
+from reprise.commands.campaign.explore.program import exploration, first_run, workers, workplace
 from reprise.harness.errors import UserMistake
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -98,6 +98,7 @@ int main(int count, char **words) {
 """
 
 
+@pytest.mark.long("explore")
 def test_a_compiled_program_gets_its_lines_and_does_not_buffer(tmp_path):
     """``printf`` without a flush arrives in time; ``sync`` stores all, a folder's fsync no data."""
     (tmp_path / "db.c").write_text(PROGRAM)
@@ -130,6 +131,7 @@ def test_child_processes_count_and_so_does_the_rule_of_the_disk(tmp_path, rule, 
     assert [cause["needs_zeros"] for cause in found["causes"]] == [rule == "ext4"] * code
 
 
+@pytest.mark.long("explore")
 def test_the_folder_itself_stays_and_keeps_its_mode(tmp_path):
     """A load that begins by removing it is still recorded; some programs insist on the mode."""
     run = "rm -rf {data}; mkdir -p {data}; echo begun; echo a > {data}/db"
@@ -217,6 +219,7 @@ def two_pages(data):
     (data / "db").write_bytes(bytes(2 * PAGE))
 
 
+@pytest.mark.long("explore")
 @pytest.mark.parametrize("careful", [True, False])
 def test_writes_through_memory_count_also_in_threads(explore, careful):
     """An msync of the header's page alone does not store the data."""
@@ -286,6 +289,7 @@ def test_a_second_crash_finds_what_recovery_has_not_repaired(explore):
     assert repaired["tried"]["second"] > repaired["second_runs"] > 3
 
 
+@pytest.mark.long("explore")
 def test_a_sync_that_is_tried_again_loses_its_data(explore):
     """A program that stops at an error passes; each write and sync has got all its errors."""
     found = explore(*log_program(retries=True), errors=True)
@@ -332,6 +336,7 @@ def create(data):
     (data / "end").touch()
 
 
+@pytest.mark.long("explore")
 def test_a_failure_in_the_creation_is_marked(explore):
     """A signal is a failure too."""
 
@@ -359,6 +364,7 @@ def test_a_check_that_hangs_has_failed(explore, monkeypatch):
     assert explore(create, check)["causes"][0]["symptom"].startswith("no end within")
 
 
+@pytest.mark.long("explore")
 def test_without_namespaces_one_core_does_the_work(explore, monkeypatch):
     """The verdict is the same, and says so."""
     monkeypatch.setattr(workers, "_can_be_private", lambda _: False)
@@ -369,6 +375,7 @@ def test_without_namespaces_one_core_does_the_work(explore, monkeypatch):
     assert "one core" in found["remarks"][-1]
 
 
+@pytest.mark.long("explore")
 def test_output_that_comes_only_at_the_exit_proves_nothing(tmp_path):
     """The verdict is unknown."""
     found = explored(tmp_path, "echo a > {data}/db; sync; echo done", "test -d {data}")
@@ -377,22 +384,11 @@ def test_output_that_comes_only_at_the_exit_proves_nothing(tmp_path):
     assert "all output came after" in found["unknown"][0]
 
 
-@pytest.mark.long("explore")
-def test_a_budget_that_ends_too_soon_is_unknown(explore, tmp_path):
-    """After the recording, each check takes a good part of it."""
-    run, check, prepare = log_program()
+def test_a_budget_that_ends_too_soon_is_unknown(explore, monkeypatch):
+    """The recording has all the time that it needs, and none is left for the states."""
+    monkeypatch.setattr(exploration, "_FOR_TRYING", 0)
 
-    def slow_check(data, output):
-        time.sleep(2 if output.split() == ["0"] else 0)
-        check(data, output)
-
-    # However many cores there are, each gets more than the budget allows.
-    cores = os.sched_getaffinity(0)
-    os.sched_setaffinity(0, [min(cores)])
-    try:
-        found = explore(run, slow_check, prepare, budget="4s")
-    finally:
-        os.sched_setaffinity(0, cores)
+    found = explore(*log_program())
 
     assert found["valid"] == "unknown"
     assert "the budget ended" in found["unknown"][0]
@@ -401,9 +397,7 @@ def test_a_budget_that_ends_too_soon_is_unknown(explore, tmp_path):
 WRITES = "echo a > {data}/db; echo done; sync"
 
 
-@pytest.mark.long(
-    "explore", gate=["words0---run fails without any*", "words5---check fails without*"]
-)
+@pytest.mark.long("explore", gate=["words0---run fails without any crash: no space"])
 @pytest.mark.parametrize(
     ("words", "line"),
     [
@@ -452,6 +446,7 @@ def _has_ended(pid):
     return True
 
 
+@pytest.mark.long("explore", gate=["9"])
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_an_interruption_leaves_no_process_and_no_folder(tmp_path, number):
     """Not even a kill: the workers tidy up. The check on the first image waits for ever."""

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("explore")]
 
 ROOT = Path(__file__).parents[2]
 
@@ -104,7 +104,6 @@ def reprise(*words: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-@pytest.mark.long("explore", gate=["true-wrong0"])
 @pytest.mark.parametrize(
     ("careful", "wrong"), [("true", []), ("false", [["write", 1], ["write", 2]])]
 )
@@ -244,7 +243,6 @@ if __name__ == "__main__":
 """
 
 
-@pytest.mark.long("explore", gate=["True"])
 @pytest.mark.parametrize("careful", [True, False])
 def test_a_node_that_cannot_rejoin_its_cluster_is_found(tmp_path: Path, careful: bool) -> None:
     """Killed after it removed its log and before it renamed the new one, the node never starts
@@ -307,7 +305,6 @@ when = {{ kind = "at", time_s = 0.5 }}
 """
 
 
-@pytest.mark.long("explore")
 def test_a_scenario_cuts_the_power_at_an_fsync(tmp_path: Path) -> None:
     """The node loses its power at the 20th fsync of its log, starts again, and has every
     acknowledged element.
@@ -347,7 +344,6 @@ class Deaf(System):
 """
 
 
-@pytest.mark.long("explore")
 def test_one_ctrl_c_ends_an_exploration_whose_system_ignores_it(tmp_path):
     """Its disk is unmounted."""
     (tmp_path / "deaf.py").write_text(DEAF)

@@ -38,6 +38,7 @@ def printed_by(code, folder):
     return done.stdout + done.stderr
 
 
+@pytest.mark.long("explore")
 @pytest.mark.parametrize("name", ["SIGINT", "SIGTERM", "SIGHUP"])
 def test_a_signal_just_after_the_fork_ends_the_worker(tmp_path, name):
     """Python drops what the inherited handler raises there."""

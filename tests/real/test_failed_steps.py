@@ -7,7 +7,7 @@ import pytest
 
 import reprise
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("runs")]
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "raft_store" / "system.py"
 STORE = """
@@ -70,7 +70,6 @@ def reasons(tmp_path, monkeypatch):
     return run
 
 
-@pytest.mark.long("runs", gate=["maintain n1 snapshot, await-maintenance-*", "lead n2*"])
 @pytest.mark.parametrize(
     ("steps", "reason"),
     [
@@ -89,7 +88,6 @@ def test_a_step_that_worked_at_no_node_is_named_with_its_error(reasons, steps, r
     assert reason in reasons(steps)
 
 
-@pytest.mark.long("runs", gate=["maintain all*"])
 @pytest.mark.parametrize(
     "steps",
     [
@@ -106,7 +104,6 @@ def test_a_step_may_fail_at_some_nodes_or_because_of_a_fault(reasons, steps):
     assert not reasons(steps)
 
 
-@pytest.mark.long("runs")
 def test_a_step_may_fail_if_faults_need_not_strike(reasons):
     """Stored scenarios have that setting."""
     assert not reasons("maintain n1 snapshot, await-maintenance", must_strike=False)

@@ -13,7 +13,7 @@ from reprise.harness.planned_fault_names import AFTER_FIRST_START
 from reprise.harness.store import RunFolder
 from reprise.reports.services import limit_phrases
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("disks")]
 
 ROOT = Path(__file__).parents[2]
 SYSTEM = '''
@@ -133,7 +133,6 @@ def limits_of(result):
     return limit_phrases(RunFolder(result.folder).read_results())
 
 
-@pytest.mark.long("disks", gate=["sim"])
 @worlds
 def test_the_step_takes_the_key_and_the_finding_names_it(system, world):
     """No file of a hook is among the lost ones."""
@@ -169,7 +168,6 @@ def test_another_power_loss_trusts_the_key_and_the_verdict_says_so(system, world
     ]
 
 
-@pytest.mark.long("disks", gate=["sim"])
 @worlds
 def test_a_key_that_linux_would_have_written_back_stays(system, world):
     """The first start goes on for 31 s after it."""
@@ -183,7 +181,6 @@ def search(system, world):
     return reprise.search("register", seed=1, seeds=20, jobs=1, **given).data
 
 
-@pytest.mark.long("disks", gate=["local"])
 @worlds
 def test_a_search_finds_the_key_with_its_first_seed(system, world):
     """Nobody has asked for the fault."""
@@ -193,7 +190,6 @@ def test_a_search_finds_the_key_with_its_first_seed(system, world):
     assert found["everyday"]["system"][AFTER_FIRST_START] == "tried"
 
 
-@pytest.mark.long("disks")
 @worlds
 def test_the_failure_of_a_search_shrinks_to_the_step(system, world):
     """The shrunk scenario needs no entry of the list."""
@@ -204,7 +200,6 @@ def test_the_failure_of_a_search_shrinks_to_the_step(system, world):
     assert "first-power all" in Path(found["run"], "shrunk/scenario.toml").read_text()
 
 
-@pytest.mark.long("disks")
 @pytest.mark.parametrize("world", ["sim", "local", "docker"])
 def test_the_key_of_a_container_is_found_too(tmp_path, world, require):
     """Its entrypoint writes it into a volume."""

@@ -33,7 +33,7 @@ def run(store, defect, *episodes):
     )
 
 
-@pytest.mark.long("bugs", gate=["NotInSnapshot"])
+@pytest.mark.long("bugs")
 @pytest.mark.parametrize("defect", ["InMemory", "NotInSnapshot", "AtLeader"])
 def test_a_request_of_a_forgotten_session_takes_effect_twice(tmp_path, defect):
     """The clients see that by themselves, and the failure replays exactly."""
@@ -45,6 +45,7 @@ def test_a_request_of_a_forgotten_session_takes_effect_twice(tmp_path, defect):
     assert main(["replay", str(result.folder), f"--store={tmp_path}"]) == Exit.VALID
 
 
+@pytest.mark.long("runs")
 def test_the_correct_store_passes_the_same_faults(tmp_path):
     """Some of its repeats have come after a restart."""
     result = run(tmp_path, "Server", RESTART, NEW_LEADER)

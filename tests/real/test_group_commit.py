@@ -62,7 +62,7 @@ protocol = "redis"
 STEPS = ["slow-disk all 100", "await-writes 8", "power all", "restore all", "await-writes 3"]
 
 
-@pytest.mark.long("runs", gate=["after-False-sim", "before-True-sim"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("world", ["sim", "local"])
 @pytest.mark.parametrize(("counts", "valid"), [("after", False), ("before", True)])
 def test_a_group_commit_must_count_its_writes_before_the_sync(

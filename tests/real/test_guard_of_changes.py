@@ -20,7 +20,7 @@ from tally_checkout import (
     bugs,
 )
 
-pytestmark = [pytest.mark.slow, pytest.mark.real]
+pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.long("nights")]
 
 ENDS_EACH_RUN = ("    if (f && fread(", '    if (f) DIE("no\\n"); if (f && fread(')
 
@@ -48,7 +48,7 @@ def guard(checkout, base, store=None):
     """Return the exit code, the result, and the state of each bug by its name."""
     words = ["guard", "plan.toml", "--base", base, "--store", store or checkout.store, "--json"]
     done = subprocess.run(
-        [*COMMAND, *words, "--budget", "10s"],
+        [*COMMAND, *words, "--budget", "1h"],  # so the reproducers end on any machine
         cwd=checkout.folder,
         stdout=subprocess.PIPE,
         text=True,
@@ -96,7 +96,7 @@ def test_ctrl_c_keeps_what_has_shown(checkout):
     checkout.commit("Guilty", REPLAYS)
     words = ["guard", "plan.toml", "--base", checkout.base, "--store", checkout.store, "--json"]
     with subprocess.Popen(
-        [*COMMAND, *words, "--budget", "1h"],  # so the reproducer ends on any machine
+        [*COMMAND, *words, "--budget", "1h"],
         cwd=checkout.folder,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
@@ -125,7 +125,6 @@ def test_a_harmless_change_passes_although_the_base_has_a_bug(checkout):
     assert "on the base" in states.values()
 
 
-@pytest.mark.long("nights")
 def test_a_harmless_change_passes_with_clean_runs_of_the_fixed_bug(checkout):
     """The base branch has moved on to a bug that the change does not have."""
     branch = checkout.commit("Later on the base", REPLAYS)
@@ -138,7 +137,6 @@ def test_a_harmless_change_passes_with_clean_runs_of_the_fixed_bug(checkout):
     assert result["base"]["id"] == checkout.base
 
 
-@pytest.mark.long("nights")
 def test_a_new_bug_is_named_with_its_hunk(checkout):
     """A later commit of the change is harmless."""
     checkout.commit("Guilty", REFUSES, HARMLESS[0])
@@ -152,7 +150,6 @@ def test_a_new_bug_is_named_with_its_hunk(checkout):
     assert REFUSES[1].strip() in line
 
 
-@pytest.mark.long("nights")
 def test_a_base_that_does_not_build_is_unknown(checkout):
     """The failure may be that of the base, or not."""
     base = checkout.commit("Broken", ("= 5381", "= = 5381"))
@@ -164,7 +161,6 @@ def test_a_base_that_does_not_build_is_unknown(checkout):
     assert "does not build" in result["checks"][0]["words"]
 
 
-@pytest.mark.long("nights")
 def test_a_guard_without_the_memory_does_not_pass(checkout, tmp_path):
     """It has tested no past bug."""
     code, result, _ = guard(checkout, checkout.base, tmp_path)
@@ -172,7 +168,6 @@ def test_a_guard_without_the_memory_does_not_pass(checkout, tmp_path):
     assert (code, result["checks"][0]["name"]) == (2, "memory")
 
 
-@pytest.mark.long("nights")
 def test_an_open_bug_that_ends_each_run_neither_fails_a_change_nor_hides_a_return(
     checkout, tmp_path, monkeypatch
 ):

@@ -33,7 +33,7 @@ def run(store, habit, steps=(), workload="register", **options):
     ).data
 
 
-@pytest.mark.long("explore", gate=["LeaderReads"])
+@pytest.mark.long("explore")
 @pytest.mark.parametrize("habit", ["ShortKeys", "LeaderOnly", "LeaderReads"])
 def test_a_correct_habit_causes_no_alarm_and_no_long_wait(tmp_path, habit):
     """The time is simulated."""
@@ -52,7 +52,7 @@ def test_a_clean_stop_gets_the_time_that_the_system_names(tmp_path, timeout_s, k
     assert results["facts"]["kills"] == kills
 
 
-@pytest.mark.long("bugs", gate=["stuck"])
+@pytest.mark.long("bugs")
 @pytest.mark.parametrize(
     ("habit", "steps", "words"),
     [
@@ -69,7 +69,7 @@ def test_a_finding_says_what_became_of_the_replica(tmp_path, habit, steps, words
     assert [word for word in words if word not in found["circumstances"]] == []
 
 
-@pytest.mark.long("explore", gate=["WaitsForAll"])
+@pytest.mark.long("explore")
 @pytest.mark.parametrize("habit", ["Server", "WaitsForAll"])
 def test_its_entry_shows_a_node_that_waits_for_all_its_peers(tmp_path, habit):
     """The correct store earns the tick."""

@@ -177,7 +177,7 @@ def test_the_table_has_every_hook():
     assert sorted(WAYS) == HOOKS
 
 
-@pytest.mark.long("runs", gate=["setup", "command", "recover", "ready", "repair"])
+@pytest.mark.long("runs", gate=["repair"])
 @pytest.mark.parametrize("name", WAYS)
 def test_a_hook_that_hangs_is_named_at_its_limit(tmp_path, released, monkeypatch, capsys, name):
     """That is the error of the run, the reason why a node does not serve, or a line of progress."""
@@ -298,7 +298,7 @@ IN_C = (
 )
 
 
-@pytest.mark.long("proofs", gate=["awaits"])
+@pytest.mark.long("proofs")
 @pytest.mark.parametrize("line", ["await asyncio.sleep(3600)", IN_C], ids=["awaits", "in C"])
 def test_ctrl_c_during_a_setup_keeps_the_logs(tmp_path, line):
     """It ends the command in time, even in a call that no signal ends."""

@@ -223,6 +223,7 @@ def send_burst(lab: NamespaceLab, packets: int) -> None:
                     sender.sendto(bytes(500), receiver.getsockname())
 
 
+@pytest.mark.long("runs")
 def test_packets_are_held_without_netem(
     lab: NamespaceLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

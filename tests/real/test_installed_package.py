@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("installations")]
 
 ROOT = Path(__file__).parents[2]
 PIP = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet"]
@@ -50,7 +50,6 @@ def installation(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-@pytest.mark.long("installations")
 def test_the_command_runs_beside_a_package_of_the_same_name(installation: Path) -> None:
     """The installed command runs simulated nodes and real ones, from any folder."""
     program = installation / "venv" / "bin" / "reprise"
@@ -73,7 +72,6 @@ def test_a_new_system_runs_from_any_folder(
     assert "VALID  register on mydb" in run(*command, folder=tmp_path)
 
 
-@pytest.mark.long("installations")
 def test_the_package_replays_the_run_of_a_checkout(installation: Path, tmp_path: Path) -> None:
     """Both have other packages installed, and the node runs on the Python of each."""
     program = installation / "venv" / "bin" / "reprise"
@@ -84,7 +82,6 @@ def test_the_package_replays_the_run_of_a_checkout(installation: Path, tmp_path:
     assert "\nidentical: " in run(program, "replay", "store/latest", folder=tmp_path)
 
 
-@pytest.mark.long("installations")
 def test_an_ordinary_user_finds_lost_writes_outside_a_checkout(
     installation: Path, tmp_path: Path, require: Callable[[str, str], str]
 ) -> None:
@@ -131,7 +128,6 @@ def test_fails(chaos):
 """
 
 
-@pytest.mark.long("installations")
 def test_pytest_finds_the_fixture_in_a_project_with_its_own_harness(
     installation: Path, tmp_path: Path
 ) -> None:
@@ -219,7 +215,6 @@ def test_the_import_system_is_left_alone(python: Path, project: Path) -> None:
     assert run(python, "-c", f"import builtins, sys; {API}; {hooks}", folder=project) == plain
 
 
-@pytest.mark.long("installations")
 def test_the_main_job_passes_in_such_a_project(python: Path, project: Path) -> None:
     """Its packages are in the current folder and on the PYTHONPATH."""
     words = ["env", f"PYTHONPATH={project}", python.with_name("reprise"), "run", "--quiet"]
@@ -227,7 +222,6 @@ def test_the_main_job_passes_in_such_a_project(python: Path, project: Path) -> N
     assert run(*words, folder=project).count("✓") == 5
 
 
-@pytest.mark.long("installations")
 def test_a_simulated_node_imports_its_own_folders(python: Path, project: Path) -> None:
     """So does its system's file, in a run that a test starts with the fixture."""
     run(python.with_name("reprise"), "new", "system", "mydb", folder=project)
@@ -240,7 +234,6 @@ def test_a_simulated_node_imports_its_own_folders(python: Path, project: Path) -
     assert "1 passed" in run(python, "-m", "pytest", "-W", "error", folder=project)
 
 
-@pytest.mark.long("installations")
 def test_a_type_checker_sees_our_types_and_the_projects(python: Path, project: Path) -> None:
     """The package is marked as typed."""
     code = "from reprise.cluster.node_names import service_of; from reports.monthly import TOTAL; "
@@ -266,7 +259,6 @@ def test_the_package_names_only_what_it_has(installation: Path, tmp_path: Path) 
         assert [page for page in pages if not (tmp_path / page).is_file()] == []
 
 
-@pytest.mark.long("installations")
 def test_removing_it_leaves_the_other_package(installation: Path) -> None:
     """No file of the other distribution is touched. It ends the installation, so it is last."""
     python = installation / "venv" / "bin" / "python"

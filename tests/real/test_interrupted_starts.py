@@ -51,7 +51,7 @@ sys.exit(main())
 """
 
 
-@pytest.mark.long("runs", gate=["set --system redis --world local"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("run", ["registry --world docker", "set --system redis --world local"])
 def test_ctrl_c_during_a_restart_ends_the_run(tmp_path: Path, require, run: str) -> None:
     """The cleanup neither starts that node again nor waits for an end that nobody reports."""

@@ -250,6 +250,7 @@ time.sleep(100)
 """Appends five digits, each synced before it is acknowledged; a second thread is always busy."""
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     ("crash", "files", "acknowledged"),
     [
@@ -313,6 +314,7 @@ def test_a_kill_at_a_rename_over_an_open_file_leaves_the_old_or_the_new(
     asyncio.run(run())
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(("record", "left"), [(100, 512), (1300, 512), (4096, 3584)])
 def test_a_torn_write_keeps_only_its_first_sectors(tmp_path: Path, record: int, left: int) -> None:
     """Writes within one sector cannot tear, so the crash waits for one that spans two."""
@@ -456,6 +458,7 @@ ROOT = str(Path(__file__).parents[2])
 UNPRIVILEGED = ["unshare", "--user", "--map-root-user", "--net", "--mount"]
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("prefix", [[], UNPRIVILEGED], ids=["root", "user-namespace"])
 def test_nothing_outlives_a_killed_harness(tmp_path: Path, prefix: list[str]) -> None:
     """After ``kill -9`` of the harness no process, mount or network namespace of it is left, with

@@ -99,6 +99,7 @@ def test_a_search_keeps_apart_what_collides(flaw: str, first: str, capsys) -> No
     assert verdicts == ([] if flaw == "none" else [False])
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     ("workload", "flaw", "valid", "found"),
     [

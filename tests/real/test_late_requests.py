@@ -91,7 +91,7 @@ def listed(fault: str) -> dict:
     return {"nemesis": ["episodes"], "drawn": drawn, "time_limit_s": 60.0}
 
 
-@pytest.mark.long("runs", gate=["sim", "local"])
+@pytest.mark.long("runs", gate=["local"])
 @pytest.mark.parametrize("world", ["sim", "local", "docker", "ssh"])
 def test_a_held_connection_delivers_after_newer_ones(tmp_path, monkeypatch, require, world):
     """Its sender has closed it by then. The node that only answers gets nothing so large."""
@@ -126,6 +126,7 @@ def test_a_node_that_trusts_the_order_of_requests_is_caught(tmp_path):
     assert "a held connection to n2" in (result.folder / "report.html").read_text()
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_a_client_gives_up_on_its_late_request(tmp_path, require, world):
     """A correct store passes, whenever that request takes effect."""
@@ -139,6 +140,7 @@ def test_a_client_gives_up_on_its_late_request(tmp_path, require, world):
     assert "TimeoutError" in (result.folder / "history.jsonl").read_text()
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(("habit", "valid"), [("one-recv", False), ("none", True)])
 def test_a_server_must_not_take_one_read_for_one_request(tmp_path, habit, valid):
     """The fault excuses no exit."""

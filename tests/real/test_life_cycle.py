@@ -39,6 +39,7 @@ def given(tmp_path):
     return {"system": str(MIRRORS), "store": tmp_path / "store", "seed": 1}
 
 
+@pytest.mark.long("explore")
 def test_a_member_is_replaced_while_another_crashes(given):
     """Both are unsealed again, and the new one has all elements, although its first start fails."""
     result = reprise.run(scenario=REPLACEMENT, **given)

@@ -22,7 +22,7 @@ from page_reader import follow_links, path_of, type_command
 
 from reprise.reports.site.server import make_server
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("pages")]
 
 PROGRAM = shlex.quote(str(Path(__file__).parents[2] / "reprise"))
 SMALL = "--nodes 3 --time-limit 1 --nemesis none -o put_percent=100 -o durability=data"
@@ -152,7 +152,6 @@ def read_sent(tab, page: Path, *, all_commands: bool) -> dict[str, Path]:
     return {one: path_of(address).parent for address, commands in typed.items() for one in commands}
 
 
-@pytest.mark.long("pages", gate=["chromium-first_pages"])
 @pytest.mark.parametrize(
     ("tab", "typed"),
     [("chromium", "first_pages"), ("chromium", "all_pages"), ("firefox", "no_pages")],
@@ -195,7 +194,6 @@ def test_no_link_and_no_command_is_dead(made, tab, typed, tmp_path):
     assert_commands_work(dict.fromkeys(typed_again, project), project)
 
 
-@pytest.mark.long("pages")
 @pytest.mark.parametrize("world", ["docker", "ssh"])
 def test_a_job_on_other_hosts_is_whole_too(world, tab, require, tmp_path):
     """Its commands work from its zip."""

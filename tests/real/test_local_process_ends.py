@@ -242,6 +242,7 @@ def gone(pids, seconds=30.0):
     return True
 
 
+@pytest.mark.long("reference")
 def test_a_killed_harness_leaves_no_process(tmp_path, harness):
     """Kill -9 of the harness ends its nodes, and the next start takes its list away."""
     process, pids = harness
@@ -264,6 +265,7 @@ def test_a_killed_harness_leaves_no_process(tmp_path, harness):
     assert list(lists.iterdir()) == []
 
 
+@pytest.mark.long("reference")
 def test_ctrl_c_takes_everything_down(tmp_path, harness):
     """Ctrl-C, which hits a whole process group, reaches the harness only; it stops its nodes
     cleanly.

@@ -73,7 +73,7 @@ def test_all_clocks_of_a_slowed_run_keep_the_same_pace(tmp_path, monkeypatch):
     assert lab.trace()[-1].at_ns <= lab.now_ns()
 
 
-@pytest.mark.long("reference", gate=["kill"])
+@pytest.mark.long("reference")
 @pytest.mark.parametrize("action", ["kill", "power"])
 def test_an_armed_crash_point_ends_the_node_there(tmp_path, action):
     """The point strikes where it is named: the row is durable, the outcome is unknown, the replay
@@ -133,6 +133,7 @@ def test_a_power_loss_takes_what_was_not_fsynced_and_a_kill_does_not(tmp_path, a
     in_lab(lab, scenario)
 
 
+@pytest.mark.long("reference")
 def test_a_reply_before_a_crash_point_reaches_the_client(tmp_path):
     """The reply is sent before the node exits."""
 
@@ -227,6 +228,7 @@ def test_a_cut_holds_for_a_node_that_starts_in_it(tmp_path):
     in_lab(Lab(tmp_path / "run"), scenario)
 
 
+@pytest.mark.long("reference")
 def test_a_paused_node_answers_after_it_was_resumed(tmp_path):
     """A paused node exists and is silent; faults can be given to it meanwhile; resumed, it serves
     again.
@@ -248,6 +250,7 @@ def test_a_paused_node_answers_after_it_was_resumed(tmp_path):
     in_lab(Lab(tmp_path / "run"), scenario)
 
 
+@pytest.mark.long("reference")
 def test_down_ends_paused_nodes_and_is_safe_twice(tmp_path):
     """`down` leaves no process, whatever state it was in, and may be called again."""
     pids = []
@@ -265,6 +268,7 @@ def test_down_ends_paused_nodes_and_is_safe_twice(tmp_path):
             os.kill(pid, 0)
 
 
+@pytest.mark.long("reference")
 def test_a_host_that_withholds_an_exit_code_fails_the_run(tmp_path, monkeypatch):
     """The node may have crashed just before the kill."""
     report = AwaitedProcess._report_end

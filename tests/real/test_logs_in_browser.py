@@ -45,6 +45,7 @@ def box(page: Page, selector: str) -> dict[str, float]:
     return page.evaluate(f"document.querySelector({selector!r}).getBoundingClientRect().toJSON()")
 
 
+@pytest.mark.long("reports")
 def test_the_logs_stand_beside_the_charts_and_open_at_the_finding(browser, report) -> None:
     """Lines of both nodes from just before it are in view."""
     page = browser.page(report)
@@ -100,6 +101,7 @@ def test_an_arrow_leads_from_the_lifeline_of_its_sender_to_that_of_its_receiver(
     assert write["left"] + write["width"] / 2 == pytest.approx(n2, abs=1)
 
 
+@pytest.mark.long("reports")
 @pytest.mark.parametrize("width", [390, 1400])
 def test_markup_of_a_program_is_text_and_nothing_is_cut_off(browser, report, width: int) -> None:
     """It is in a log, in a message and in the name of a file."""

@@ -40,6 +40,7 @@ class Log:
 """
 
 
+@pytest.mark.long("simulator")
 def test_a_lost_rename_is_named_and_an_innocent_file_is_not(tmp_path):
     """The server syncs its file but not the folder; another file is never synced."""
     system = write_project(tmp_path)

@@ -15,7 +15,7 @@ import pytest
 
 import reprise
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems")]
 
 EXAMPLES = Path(__file__).parents[2] / "examples" / "maelstrom"
 QUICK = {"settle_s": 0.5}
@@ -41,7 +41,6 @@ def run(tmp_path: Path, workload: str, system: str = "maelstrom", **options: Any
     )
 
 
-@pytest.mark.long("systems")
 @pytest.mark.parametrize(("how", "valid"), [(" --once", False), ("", True)])
 def test_a_broadcast_must_repeat_what_a_partition_has_lost(
     tmp_path: Path, how: str, valid: bool
@@ -55,7 +54,6 @@ def test_a_broadcast_must_repeat_what_a_partition_has_lost(
     assert (result.data["facts"]["elements_lost"] > 0) is not valid
 
 
-@pytest.mark.long("systems", gate=[', "--stale"-False'])
 @pytest.mark.parametrize(("how", "valid"), [(', "--stale"', False), ("", True)])
 def test_reads_from_a_copy_are_stale_during_a_partition(
     tmp_path: Path, how: str, valid: bool
@@ -71,7 +69,6 @@ def test_reads_from_a_copy_are_stale_during_a_partition(
     assert result.valid is valid, result.findings
 
 
-@pytest.mark.long("systems")
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_the_example_runs_in_a_folder_with_any_name(world: str) -> None:
     """The folder lies right in /tmp, of which a simulation shows only what a command names."""
@@ -106,7 +103,6 @@ def test_a_node_that_forgets_the_newline_is_told_so(tmp_path: Path, keys: str) -
         reprise.run("register", system=system, store=tmp_path, nodes=1, options=options)
 
 
-@pytest.mark.long("systems")
 def test_a_node_that_crashes_is_known_by_its_own_error(tmp_path: Path) -> None:
     """The relay around it adds nothing to its log."""
     options = {"command": f"python3 {EXAMPLES}/broadcast.py", "recovery_timeout_s": 1}

@@ -49,6 +49,7 @@ def run(folder, **variables):
     return done.returncode, " ".join((done.stdout + done.stderr).split())
 
 
+@pytest.mark.long("reference")
 def test_with_mounted_disks_nothing_is_taken_on_trust(tmp_path, require):
     """Nobody has asked for them."""
     require("fuse", "observes the nodes")
@@ -59,7 +60,7 @@ def test_with_mounted_disks_nothing_is_taken_on_trust(tmp_path, require):
     assert "trust" not in output.partition("report:")[0]
 
 
-@pytest.mark.long("bugs", gate=["no sync"])
+@pytest.mark.long("bugs")
 @pytest.mark.parametrize(
     ("module", "right", "wrong", "finding"),
     [
@@ -86,7 +87,7 @@ def test_a_node_that_reports_wrongly_is_caught(*, module, right, wrong, finding,
     assert finding in output
 
 
-@pytest.mark.long("reference", gate=["mounting fails"])
+@pytest.mark.long("reference")
 @pytest.mark.parametrize("has_program", [False, True], ids=["no fusermount3", "mounting fails"])
 def test_without_mounted_disks_the_ticks_say_what_was_taken_on_trust(has_program, tmp_path):
     """The run goes on with plain folders."""

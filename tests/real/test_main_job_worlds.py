@@ -12,7 +12,7 @@ import ssh_lab
 
 from reprise.commands.cli import main
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("reference")]
 
 CALM = ["--nodes", "3", "--time-limit", "1", "--nemesis", "none", "-o", "put_percent=100"]
 
@@ -39,7 +39,6 @@ def job(world, tmp_path, require, capsys, monkeypatch):
     return run_job
 
 
-@pytest.mark.long("reference")
 @pytest.mark.parametrize("world", ["docker", "ssh"])
 def test_the_correct_cluster_earns_every_tick(job):
     """``tests/property/test_printed_figures.py`` has this run for processes."""
@@ -51,7 +50,6 @@ def test_the_correct_cluster_earns_every_tick(job):
     assert real["facts"]["failing_starts_in_a_row"] == 2
 
 
-@pytest.mark.long("reference", gate=["local"])
 @pytest.mark.parametrize("world", ["local", "docker", "ssh"])
 def test_real_nodes_show_the_bug_of_the_original_rules(job):
     """The command on the job's page shrinks it."""

@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.real]
 ROOT = Path(__file__).parents[2]
 
 
+@pytest.mark.long("pages")
 def test_the_site_builds_without_a_warning_and_has_all_names_and_commands(tmp_path):
     """A dead link or a docstring that Sphinx cannot read is a warning."""
     command = [sys.executable, "-m", "sphinx", "-q", "-W", "-c", "docs/site", ".", tmp_path]

@@ -29,7 +29,7 @@ from reprise.commands.cli import main
 from reprise.commands.cli.exit_codes import Exit
 from reprise.harness.scenario import Scenario
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("containers")]
 
 ROOT = Path(__file__).parents[2]
 TIMEOUT_S = 120.0
@@ -141,7 +141,6 @@ def without_times(found: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in found.items() if name not in other}
 
 
-@pytest.mark.long("containers")
 def test_a_night_uses_the_workers_and_is_refused_by_other_code(
     tmp_path: Path, machines: Machines
 ) -> None:
@@ -158,7 +157,6 @@ def test_a_night_uses_the_workers_and_is_refused_by_other_code(
     assert entry["words"].startswith(f"no worker of {machines.address} can be used: its code is ")
 
 
-@pytest.mark.long("containers")
 def test_a_killed_worker_loses_no_seed_and_other_code_gets_none(
     tmp_path: Path, machines: Machines
 ) -> None:
@@ -184,7 +182,6 @@ def test_a_killed_worker_loses_no_seed_and_other_code_gets_none(
     assert "is not used: its code is" in lines[0]
 
 
-@pytest.mark.long("containers")
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_an_embedded_cluster_ends_with_its_search(tmp_path: Path, number: signal.Signals) -> None:
     """Ctrl-C reaches the workers too: the search still prints its results, and nothing else."""
@@ -291,7 +288,6 @@ def search_tally(project: Path, machines: Machines, world: str) -> tuple[int, st
     return far.returncode, output
 
 
-@pytest.mark.long("containers")
 def test_a_worker_with_an_older_build_runs_ours(project: Path, machines: Machines) -> None:
     """It needs no root for that, keeps its own files, and has forgotten ours in the next search."""
     build(old := project.with_name("old"), broken=False)
@@ -332,7 +328,6 @@ def test_a_worker_without_the_project_gets_it(project: Path, machines: Machines)
     assert [*empty.iterdir()] == []
 
 
-@pytest.mark.long("containers")
 def test_what_is_not_sent_is_compared(
     project: Path, machines: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -357,7 +352,6 @@ def test_what_is_not_sent_is_compared(
     assert re.search(r"a\.key, which cannot be sent, is \w+, here it is [^(]+\(tcp://127", output)
 
 
-@pytest.mark.long("containers")
 def test_a_worker_that_joins_late_gets_the_project(project: Path, machines: Machines) -> None:
     """It takes over from one that is lost."""
     build(old := project.with_name("old"), broken=False)

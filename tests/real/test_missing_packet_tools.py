@@ -46,6 +46,7 @@ def test_lint_needs_no_iptables(replace_program, require):
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.long("runs")
 def test_a_kernel_without_redirection_is_named(replace_program, tmp_path, monkeypatch):
     """``lint`` refuses in one line, and ``doctor`` says so beforehand."""
     replace_program("nft", "! grep -q redirect")

@@ -98,6 +98,7 @@ def times(page: Page) -> list[str]:
     return texts(page, "[aria-current] time, #moment b")
 
 
+@pytest.mark.long("reports")
 def test_a_click_on_a_kill_in_the_story_shows_what_will_be_replayed(page: Page) -> None:
     """Charts and logs move there, and the Raft logs are in view with the story."""
     page.evaluate("REPRISE.view.show(800e3, 900e3)")
@@ -118,6 +119,7 @@ def test_a_click_on_a_kill_in_the_story_shows_what_will_be_replayed(page: Page) 
     assert page.evaluate(f"document.querySelector('{N1}').getClientRects()[0].bottom < innerHeight")
 
 
+@pytest.mark.long("reports")
 @pytest.mark.parametrize("size", [(1280, 720), (390, 660)])
 def test_the_bar_takes_at_most_a_fifth_of_the_window(require, report, size) -> None:
     """Only the reader opens the Raft logs."""
@@ -193,6 +195,7 @@ def test_the_keyboard_selects_and_filters(page: Page) -> None:
     assert texts(page, ".filtered") == []
 
 
+@pytest.mark.long("reports")
 def test_the_address_keeps_moment_and_filter_past_a_plain_anchor(page: Page) -> None:
     """A page that is opened with it shows the same."""
     click(page, f"{KILL} time")
@@ -246,6 +249,7 @@ def test_the_address_keeps_the_zoom(page: Page) -> None:
     assert window(page) == opening
 
 
+@pytest.mark.long("reports")
 @pytest.mark.parametrize("part", ["checkers", "facts"])
 def test_a_shared_address_lands_on_its_part(page: Page, part: str) -> None:
     """The charts above it are drawn first, and a fold opens."""
@@ -296,6 +300,7 @@ def test_nonsense_in_the_address_does_no_harm(page: Page) -> None:
     assert page.evaluate("document.getElementById('filter-text').value") == "<img src=x>["
 
 
+@pytest.mark.long("reports")
 def test_the_chart_outlines_the_operation_that_a_finding_names(require, tmp_path: Path) -> None:
     """Another client has begun one at the same moment."""
     run = stored_run(tmp_path)

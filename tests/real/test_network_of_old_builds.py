@@ -85,6 +85,7 @@ def serving(answer):
             server.shutdown()
 
 
+@pytest.mark.long("nights")
 @pytest.mark.parametrize("kind", ["tcp", "file", "abstract"])
 def test_a_build_finds_no_daemon_of_the_user(old, tmp_path_factory, kind):
     """It may start its own at the same port. If it fails for another reason, nothing is opened."""
@@ -97,6 +98,7 @@ def test_a_build_finds_no_daemon_of_the_user(old, tmp_path_factory, kind):
     assert (ends, len(old.outputs), old.exposures) == ([(0, ""), (3, "")], 2, [])
 
 
+@pytest.mark.long("nights")
 def test_a_build_gets_the_server_that_it_needs_and_todays_build_is_due(old):
     """It is a mirror of packages, or takes an upload. The next build gets it at once."""
     with serving(lambda: "package") as (port, lines):

@@ -24,7 +24,7 @@ def seen_in(result):
     return (result.folder / "history.jsonl").read_text()
 
 
-@pytest.mark.long("runs", gate=["*restore*"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("entry", [NEW_MEMBER, SNAPSHOT, RESTORE])
 def test_the_correct_store_passes_under_new_names_and_addresses(tmp_path, entry):
     """Its servers end unless their machines really have these."""
@@ -51,6 +51,7 @@ def test_a_partition_hits_a_new_member_at_its_new_address(tmp_path, require, wor
     assert "writes acknowledged without n3" in seen_in(result)
 
 
+@pytest.mark.long("runs")
 def test_a_store_that_keeps_the_old_address_of_a_peer_is_caught(tmp_path):
     """Nothing answers there."""
     options = {"server": "KeepsOldAddress", "recovery_timeout_s": 3}
@@ -89,6 +90,7 @@ def test_a_return_that_a_restart_forgets_is_caught_by_the_lists_alone(tmp_path):
     assert "without the member n3new1" in checkers["members"]["evidence"][0]["what"]
 
 
+@pytest.mark.long("runs")
 def test_nodes_that_agree_on_a_removed_member_are_caught(tmp_path):
     """The report of the run says so too."""
     options = {"server": "ListsRemovedMembers", "recovery_timeout_s": 3}

@@ -118,7 +118,7 @@ def loop(require, tmp_path):
         yield started
 
 
-@pytest.mark.long("disks", gate=["unnamed", "exchange"])
+@pytest.mark.long("disks")
 @pytest.mark.parametrize("case", CASES)
 def test_ext4_keeps_what_the_recording_calls_durable(loop, case, thorough):
     """After a sync of the folder; if `thorough` also after one of the file, and after none."""

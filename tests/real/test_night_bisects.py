@@ -21,7 +21,7 @@ from tally_checkout import (
     bugs,
 )
 
-pytestmark = [pytest.mark.slow, pytest.mark.real]
+pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.long("nights")]
 
 ENDS_EACH_RUN = ("    if (f && fread(", '    if (f) DIE("no\\n"); if (f && fread(')
 
@@ -86,7 +86,6 @@ def test_a_mistake_that_is_made_again_is_blamed_on_its_second_commit(tmp_path):
     assert [*bugs(checkout).values()] == [("new", "Again")]
 
 
-@pytest.mark.long("nights")
 def test_a_reverted_bug_that_comes_back_under_the_signature_of_its_successor_is_traced(tmp_path):
     """Its old hunks must not be taken out of tonight's commit."""
     checkout = Checkout(tmp_path, IN_CHECKPOINT)
@@ -104,7 +103,6 @@ def test_a_reverted_bug_that_comes_back_under_the_signature_of_its_successor_is_
     assert [bug for bug in bugs(checkout).values() if bug[0] != "fixed"] == [("new", "Again")]
 
 
-@pytest.mark.long("nights")
 def test_a_bug_of_two_entries_is_bisected_once_and_fixed_as_a_whole(tmp_path):
     """The second entry only tries the cure of the first."""
     checkout = Checkout(tmp_path, IN_CHECKPOINT)
@@ -121,7 +119,6 @@ def test_a_bug_of_two_entries_is_bisected_once_and_fixed_as_a_whole(tmp_path):
     assert [cause["state"] for cause in checkout.night()] == ["fixed", "fixed"]
 
 
-@pytest.mark.long("nights")
 def test_a_fix_is_proved_although_a_new_bug_ends_each_run_first(tmp_path):
     """The reproducer is repeated without the new bug's hunk."""
     checkout = Checkout(tmp_path, IN_CHECKPOINT)
@@ -136,7 +133,6 @@ def test_a_fix_is_proved_although_a_new_bug_ends_each_run_first(tmp_path):
     assert sorted(bugs(checkout).values()) == [("fixed", "First"), ("new", "Second")]
 
 
-@pytest.mark.long("nights")
 def test_a_bug_is_traced_through_commits_in_which_a_fixed_one_ends_each_run(tmp_path):
     """These commits are tested without the hunk of the fixed bug."""
     checkout = Checkout(tmp_path, IN_CHECKPOINT)
@@ -152,7 +148,6 @@ def test_a_bug_is_traced_through_commits_in_which_a_fixed_one_ends_each_run(tmp_
     assert [blame for _, blame in sorted(bugs(checkout).values())] == ["First", "Second"]
 
 
-@pytest.mark.long("nights")
 def test_a_guilty_file_that_is_named_like_a_secret_shows_no_lines(tmp_path):
     """Its place is enough."""
     checkout = Checkout(tmp_path, IN_CHECKPOINT)
@@ -169,7 +164,6 @@ def test_a_guilty_file_that_is_named_like_a_secret_shows_no_lines(tmp_path):
     assert "swordfish" not in json.dumps(cause) + checkout.page("index.html")
 
 
-@pytest.mark.long("nights")
 def test_two_mistakes_of_one_run_get_two_cards_once_their_hunks_are_known(tmp_path):
     """Without a bisection they share one."""
     checkout = Checkout(tmp_path, [*IN_CHECKPOINT, *TORN_WRITE])
@@ -207,7 +201,6 @@ def test_a_further_symptom_is_not_bisected_and_leaves_its_bug_with_the_hunks(tmp
     assert sorted(bugs(checkout).values()) == [("fixed", "Both"), ("new", "Again")]
 
 
-@pytest.mark.long("nights")
 def test_a_bug_that_is_older_than_the_last_green_night_is_traced_further_back(tmp_path):
     """The first night has missed it."""
     checkout = Checkout(tmp_path, ["kill n1"])
@@ -222,7 +215,6 @@ def test_a_bug_that_is_older_than_the_last_green_night_is_traced_further_back(tm
     assert "since then" not in checkout.page("summary.txt")
 
 
-@pytest.mark.long("nights")
 def test_a_crash_point_that_only_the_bug_has_neither_blocks_nor_fakes_a_fix(tmp_path):
     """The state is overwritten in place, and then that file is renamed, or not written in time."""
     checkout = Checkout(tmp_path, ["kill n1"])
@@ -248,7 +240,6 @@ def test_a_crash_point_that_only_the_bug_has_neither_blocks_nor_fakes_a_fix(tmp_
     )
 
 
-@pytest.mark.long("nights")
 def test_hunks_that_a_broken_build_has_hidden_are_named_in_the_next_night(tmp_path):
     """Only the commits without some hunks fail to build, and only in one night."""
     checkout, outage = Checkout(tmp_path, IN_CHECKPOINT), tmp_path / "outage"
@@ -277,7 +268,6 @@ def with_a_build_that_waits(tmp_path):
     return checkout, build, hold
 
 
-@pytest.mark.long("nights")
 def test_the_next_night_goes_on_where_the_budget_has_ended(tmp_path):
     """It has only the memory, as in CI."""
     checkout, build, hold = with_a_build_that_waits(tmp_path)
@@ -296,7 +286,6 @@ def test_the_next_night_goes_on_where_the_budget_has_ended(tmp_path):
     assert log.stat().st_mtime < began_s, "the bad commit was not run again"
 
 
-@pytest.mark.long("nights")
 @pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGKILL])
 def test_a_night_that_ends_in_its_bisection_leaves_the_checkout_alone(tmp_path, ending):
     """The same command then finishes that night."""

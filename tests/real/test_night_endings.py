@@ -123,6 +123,7 @@ def test_a_disk_that_stays_full_is_waited_for_once(tmp_path, monkeypatch):
     assert clock.sleep.call_count == 1
 
 
+@pytest.mark.long("nights")
 def test_a_night_goes_on_after_its_pages_have_met_a_full_disk(heard, monkeypatch):
     """The entry that has ended is not run again."""
     write_plan()
@@ -140,6 +141,7 @@ def test_a_night_goes_on_after_its_pages_have_met_a_full_disk(heard, monkeypatch
     assert len([*Path("store").glob("register/*")]) == 1
 
 
+@pytest.mark.long("nights")
 @pytest.mark.parametrize(
     "loss", ["raise OSError(errno.ENOSPC, 'full')", "os.kill(os.getpid(), signal.SIGKILL)"]
 )
@@ -165,6 +167,7 @@ if not os.path.exists("lost"):  # a spawned process imports this module again
     assert Path("lost").exists()
 
 
+@pytest.mark.long("nights")
 @pytest.mark.parametrize(
     ("number", "news"), [(signal.SIGTERM, "it was interrupted"), (signal.SIGKILL, "it was killed")]
 )

@@ -19,6 +19,7 @@ os.killpg(0, signal.SIGINT)
 PLAN = 'name = "n"\n[[entries]]\nname = "e"\nsearch = "registry"\nbudget = "1m"\n'
 
 
+@pytest.mark.long("nights")
 def test_an_early_interrupt_prints_no_traceback(tmp_path):
     """Until it leads its own session, the entry gets the signals of the terminal."""
     (tmp_path / "night.py").write_text(NIGHT)

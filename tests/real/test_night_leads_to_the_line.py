@@ -63,6 +63,7 @@ def _check_the_name_after_a_revert(copy, store, name):
     assert re.search(r"^-> .*bool\(entries\) and hard_state", debugged.stdout, re.MULTILINE)
 
 
+@pytest.mark.long("nights")
 def test_a_night_names_the_guarantee_the_commits_and_the_line_that_ran(tmp_path, require):
     """A rule of Raft breaks first. The pages are read in a copy, after the code is gone."""
     copy, store = tmp_path / "copy", tmp_path / "store"

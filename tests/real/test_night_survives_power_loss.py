@@ -70,6 +70,7 @@ def explore(plan: Path, next_night: Callable[[Path], object], **options) -> None
     print(answer.text)  # noqa: T201 - pytest shows it with -s
 
 
+@pytest.mark.long("nights")
 def test_the_next_night_can_begin_after_each_crash_and_knows_the_bug(tmp_path, monkeypatch):
     """To save time, the first night measures no rate, and the next stops once it has read all."""
     monkeypatch.setattr(causes, "run_reproducers", lambda *_, **__: None)

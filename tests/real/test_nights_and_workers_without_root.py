@@ -11,7 +11,7 @@ from pathlib import Path
 import memory_system
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("nights")]
 
 WITHOUT_ROOT = [] if os.geteuid() else ["unshare", "--user", "--map-user=1000", "--map-group=1000"]
 SYSTEM = ["--system", memory_system.__file__, "--nemesis", "none", "--time-limit", "0.3"]
@@ -36,7 +36,6 @@ def reprise(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
 
 
-@pytest.mark.long("nights")
 @pytest.mark.second_python
 def test_a_local_scheduler_needs_no_root(tmp_path: Path) -> None:
     """The worker sends its run, which is unpacked into the store."""

@@ -62,7 +62,7 @@ def failed(result: reprise.Result) -> dict[str, int]:
     return {finding["what"]: finding["time_ns"] for finding in evidence}
 
 
-@pytest.mark.long("runs", gate=["local"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("world", ["local", "sim", "docker", "ssh"])
 def test_only_a_broken_disk_excuses_an_assertion(world, tmp_path, require, monkeypatch) -> None:
     """The node fails assertions before its disk is full, meanwhile, and at its next start."""
@@ -101,6 +101,7 @@ def test_a_broken_disk_excuses_no_earlier_panic_and_hides_no_later_one(world, tm
     assert result.data["facts"]["logged_errors_expected"] > 0
 
 
+@pytest.mark.long("runs")
 def test_a_run_that_is_cut_off_keeps_its_assertions(tmp_path, require, monkeypatch) -> None:
     """The cut comes as soon as the history has begun."""
     require("namespaces", "makes the network of the nodes")
@@ -117,6 +118,7 @@ def test_a_run_that_is_cut_off_keeps_its_assertions(tmp_path, require, monkeypat
     assert {*failed(result)} >= AT_THE_START
 
 
+@pytest.mark.long("runs")
 def test_a_simulation_that_cannot_go_on_keeps_its_assertions(tmp_path, require) -> None:
     """Its runner returns no trace, as when it is cut off while a node spins."""
     require("namespaces", "isolates the simulation")

@@ -196,6 +196,7 @@ def test_a_night_stores_no_secret(project):
     assert '"candidate":"***' in project.stored("trace.jsonl").read_text()
 
 
+@pytest.mark.long("runs")
 def test_a_night_stores_no_password_of_its_plan_or_of_a_configuration(tmp_path):
     """The node prints the configuration, and nothing tells before the run that it will open it."""
     project = Project(tmp_path, Random("written"))

@@ -66,7 +66,7 @@ def words(tmp_path: Path) -> list[str]:
     return [*map(str, ["run", *files, "--seed", 0, "--json", "--store", tmp_path / "store"])]
 
 
-@pytest.mark.long("explore", gate=["local"])
+@pytest.mark.long("explore")
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_a_crash_at_such_a_file_is_hit_and_shown(require, words, capsys, world: str) -> None:
     """The pattern has the name as it is shown; console, history and page are plain text."""

@@ -40,6 +40,7 @@ def night(**entries: str) -> tuple[int, dict, Path]:
     return exit_code, json.loads((folder / "results.json").read_text()), folder
 
 
+@pytest.mark.long("runs")
 def test_a_skipped_entry_is_shown_and_counted_everywhere() -> None:
     """The night passes, and each of its files has the reason."""
     exit_code, results, folder = night(containers=OPTIONAL, simulated="")
@@ -57,6 +58,7 @@ def test_a_skipped_entry_is_shown_and_counted_everywhere() -> None:
     assert reason in suite.find("testcase[@name='containers']/skipped").get("message")
 
 
+@pytest.mark.long("runs")
 def test_without_the_key_it_is_an_error() -> None:
     """The key of another entry does not help."""
     exit_code, results, _ = night(optional=OPTIONAL, needed='worlds = ["docker"]')
@@ -72,6 +74,7 @@ def test_a_night_that_has_run_nothing_does_not_pass() -> None:
     assert [row.verdict for row in index_rows(Store(Path("store")))] == ["unknown"]
 
 
+@pytest.mark.long("runs")
 def test_the_open_causes_of_a_skipped_entry_fail_the_night() -> None:
     """Nothing has shown that they are fixed."""
     assert night(one='scenario.bug = "B-S1c"')[0] == 1
@@ -83,6 +86,7 @@ def test_the_open_causes_of_a_skipped_entry_fail_the_night() -> None:
     assert {cause["state"] for cause in results["causes"]} == {"open"}
 
 
+@pytest.mark.long("runs")
 def test_a_missing_image_is_not_excused(monkeypatch) -> None:
     """The machine has Docker, so the entry runs."""
     monkeypatch.delenv("DOCKER_HOST")

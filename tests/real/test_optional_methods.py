@@ -36,7 +36,7 @@ def fs_in(history: Path) -> set[str]:
     return {json.loads(line)["f"] for line in history.read_text().splitlines()}
 
 
-@pytest.mark.long("runs", gate=["append-delete*", "counter-newest_revision"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("methods", ADDED, ids="+".join)
 @pytest.mark.parametrize("variant", VARIANTS)
 def test_a_correct_system_passes_and_so_does_its_history(

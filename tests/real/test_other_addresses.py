@@ -254,6 +254,7 @@ def test_clients_are_cut_off_at_all_addresses(lab: NamespaceLab, tmp_path: Path)
         copies_are(lab, {("n1", CLIENT): 0, (CLIENT, "n1"): 0})
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("lacking", ["iptables-save", "--mac-source"])
 def test_a_host_that_cannot_queue_packets_says_which_it_misses(
     lacking: str,

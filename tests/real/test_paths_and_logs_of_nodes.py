@@ -45,6 +45,7 @@ def run(capsys, tmp_path):
     return summary
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("user", ["", "nobody"])
 def test_a_unix_socket_fits_on_the_disk_of_a_node_in_a_deep_store(system, run, user):
     """Also if the program resolves the path. The short name is gone afterwards."""

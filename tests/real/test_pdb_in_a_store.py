@@ -15,7 +15,7 @@ import pytest
 import reprise
 from reprise.cluster.worlds.linux import linux_calls
 
-pytestmark = [pytest.mark.slow, pytest.mark.real]
+pytestmark = [pytest.mark.slow, pytest.mark.real, pytest.mark.long("simulator")]
 
 ROOT = Path(__file__).parents[2]
 REPLAY = [sys.executable, "-P", str(ROOT / "commands/cli/__main__.py"), "replay"]
@@ -150,7 +150,6 @@ def test_a_thread_beside_asyncio_stops_at_the_one_print_that_is_wrong(two_votes)
     assert (code, "(Pdb) 42\n" in printed) == (0, True)
 
 
-@pytest.mark.long("simulator")
 def test_the_thread_can_step_until_it_waits_for_others(two_votes) -> None:
     """A function can use the disk, and the next print goes to the terminal."""
     size = "p 'size', os.fstat(log).st_size"
@@ -164,7 +163,6 @@ def test_the_thread_can_step_until_it_waits_for_others(two_votes) -> None:
     assert code == 0
 
 
-@pytest.mark.long("simulator")
 def test_a_thread_that_holds_the_interpreter_lock_first_gives_it_up(tmp_path) -> None:
     """It sleeps with the lock, and the thread that is stopped waits for it."""
     start = "    asyncio.get_running_loop().run_in_executor(None, keep_the_lock)\n    waiting ="
@@ -176,7 +174,6 @@ def test_a_thread_that_holds_the_interpreter_lock_first_gives_it_up(tmp_path) ->
     assert (code, "(Pdb) 42\n" in printed) == (0, True)
 
 
-@pytest.mark.long("simulator")
 def test_a_node_stops_in_the_call_of_its_crash_and_cannot_go_on(tmp_path) -> None:
     """That is where a node that the user names stops."""
     crash = episode("arm-disk n1 power before fsync log 1", "await-crash", "restore touched")
@@ -188,7 +185,6 @@ def test_a_node_stops_in_the_call_of_its_crash_and_cannot_go_on(tmp_path) -> Non
     assert code == 0
 
 
-@pytest.mark.long("simulator")
 def test_an_event_from_a_map_stops_at_the_first_print_of_its_moment(tmp_path) -> None:
     """Only the runner knows the map."""
     server = SERVER.replace("""{"raft":"voted","term":1,"candidate":"%s"}""", "term 1: for %s")
@@ -199,7 +195,6 @@ def test_an_event_from_a_map_stops_at_the_first_print_of_its_moment(tmp_path) ->
     assert (code, "(Pdb) ('a', 2)" in printed) == (0, True)
 
 
-@pytest.mark.long("simulator")
 def test_a_node_that_has_exited_stops_just_before(tmp_path) -> None:
     """The finding has no event."""
     server = SERVER.replace("if number == 2:", "if number == 2 and os._exit(3):")
@@ -211,7 +206,6 @@ def test_a_node_that_has_exited_stops_just_before(tmp_path) -> None:
     assert (code, "('number', 2)" in printed) == (0, True)
 
 
-@pytest.mark.long("simulator")
 def test_a_python_without_pdb_is_told_to_use_gdb(tmp_path) -> None:
     """One line says so."""
     run = run_of(tmp_path, f"import sys; sys.modules['pdb'] = None\n{SERVER}")
@@ -223,7 +217,6 @@ def test_a_python_without_pdb_is_told_to_use_gdb(tmp_path) -> None:
     assert printed.endswith("--no-pdb for gdb and py-spy\n")
 
 
-@pytest.mark.long("simulator", gate=["SIGKILL"])
 @pytest.mark.parametrize("name", ["SIGINT", "SIGKILL"])
 def test_nothing_is_left_if_the_command_is_ended_during_a_loop(two_votes, name: str) -> None:
     """All processes below the command end, and with them their mounts."""

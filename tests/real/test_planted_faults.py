@@ -36,7 +36,7 @@ def run(store: Path, opening: str, mistake: str, **drawn) -> reprise.Result:
     )
 
 
-@pytest.mark.long("bugs", gate=["syncs again", "newest timestamp wins"])
+@pytest.mark.long("bugs")
 @pytest.mark.parametrize("mistake", fragile.MISTAKES)
 def test_a_planted_bug_is_found_by_its_kind_of_fault(tmp_path: Path, mistake: str) -> None:
     """Clients miss what was acknowledged."""
@@ -46,9 +46,7 @@ def test_a_planted_bug_is_found_by_its_kind_of_fault(tmp_path: Path, mistake: st
     assert result.data["evidence"][0]["checker"] in ("set", "linearizable")
 
 
-@pytest.mark.long(
-    "bugs", gate=["wrong_clocks-faults-clock-set", "failing_disk-episodes-disk errors"]
-)
+@pytest.mark.long("bugs")
 @pytest.mark.parametrize(
     ("opening", "table", "fact"),
     [
@@ -68,6 +66,7 @@ def test_the_store_without_a_bug_passes(
     assert result.data["facts"][table][fact] > 0
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("has_bug", [True, False])
 def test_only_a_simulated_seed_that_is_invalid_ends_early(tmp_path: Path, has_bug: bool) -> None:
     """Its replay ends at the same moment. Without the bug, a wait and the last crash follow."""
@@ -99,6 +98,7 @@ def test_a_fault_falls_between_the_two_rounds_of_a_quorum_write(tmp_path: Path) 
     assert run(seed=failing).valid is True
 
 
+@pytest.mark.long("runs")
 def test_an_episode_follows_one_of_several_leaders(tmp_path: Path) -> None:
     """The leader of another shard is neither its successor nor a follower."""
     steps = ["resume follower", "kill leader", "await-leader", "await-calm"]

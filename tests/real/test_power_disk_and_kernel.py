@@ -81,6 +81,7 @@ def acknowledged(disk, program, lines):
     return int(reported[-1])
 
 
+@pytest.mark.long("disks")
 def test_what_was_synced_survives(disk):
     """A log and a file replaced by rename hold every step that was acknowledged, and no torn line
     inside.

@@ -128,6 +128,7 @@ def test_a_claim_over_unsynced_bytes_is_seen_through_the_mount(tmp_path):
     assert "not fsynced" in claims[0].missing
 
 
+@pytest.mark.long("disks")
 def test_a_failed_fsync_ends_the_node(tmp_path):
     """EIO on command: the node stops serving; after heal and power loss it comes back with what was
     acknowledged.

@@ -57,6 +57,7 @@ def run_and_kill(root, lines):
     return int(whole[-1]) if whole else reported[-1]
 
 
+@pytest.mark.long("runs")
 @pytest.mark.slow
 @pytest.mark.real
 def test_acknowledged_steps_survive_sigkill_and_power_loss(tmp_path):

@@ -34,7 +34,7 @@ def simulated(workload: str, store: Path, seed: int = 1, **options: object) -> r
     return reprise.run(workload, system=SYSTEM, world="sim", **more)
 
 
-@pytest.mark.long("bugs", gate=["register"])
+@pytest.mark.long("bugs")
 @pytest.mark.parametrize("workload", ["watch", "register"])
 def test_the_correct_store_passes(workload, tmp_path) -> None:
     """It goes through a power loss; benchmarks/planted_promises.py has the other workloads."""

@@ -51,7 +51,7 @@ COMMANDS = {
 }
 
 
-@pytest.mark.long("runs", gate=["local"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("command", COMMANDS)
 def test_a_program_imports_from_the_python_path_of_the_user(command, tmp_path, require):
     """That folder also has packages with the names of ours, and of one of our libraries."""

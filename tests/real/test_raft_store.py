@@ -72,7 +72,7 @@ def subclass(folder, *lines):
     return file
 
 
-@pytest.mark.long("bugs", gate=["equal_epoch", "log_behind_snapshot"])
+@pytest.mark.long("bugs")
 @pytest.mark.parametrize("defect", ENTRIES)
 def test_its_entry_shows_a_planted_defect(tmp_path, defect):
     """The failure replays exactly."""
@@ -94,6 +94,7 @@ def test_the_finding_about_a_merged_snapshot_names_the_install(tmp_path):
     assert found["circumstances"].endswith("partition; in this episode it has installed a snapshot")
 
 
+@pytest.mark.long("runs")
 def test_the_correct_store_refuses_an_old_disk_and_installs_a_snapshot(tmp_path):
     """Its files alone show the install, and its steps. They cannot show that there was none."""
     result = run(tmp_path, ENTRIES["old_disk"], "system follower: snapshot transfer")
@@ -141,6 +142,7 @@ def test_a_hint_alone_decides_whether_a_snapshot_was_installed(tmp_path, hint, i
     assert ("everyday_faults_done" in facts) is bool(installs)
 
 
+@pytest.mark.long("runs")
 def test_replicas_are_compared_under_a_promise(tmp_path):
     """No rule of that promise can see that each replica has read its own clock."""
     result = reprise.run(
@@ -158,6 +160,7 @@ def test_replicas_are_compared_under_a_promise(tmp_path):
     assert [finding["checker"] for finding in result.data["evidence"]] == ["raft states", "nodes"]
 
 
+@pytest.mark.long("runs")
 def test_lint_calls_the_client_with_the_long_values_of_a_search(tmp_path, capsys):
     """This client is right with short ones."""
     system = subclass(
@@ -202,7 +205,7 @@ def test_the_correct_store_survives_a_crash_after_each_kind_of_event(tmp_path, f
     assert {*result.data["facts"]["everyday_faults_struck"]} == {*entries}
 
 
-@pytest.mark.long("runs", gate=["second crash after the event acknowledged"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     "fault",
     [

@@ -38,6 +38,7 @@ def test_the_first_command_prints_the_kills_and_the_three_guarantees(
     assert (code, shown.count("✓")) == (0, 5)
 
 
+@pytest.mark.long("pages")
 @pytest.mark.second_python
 def test_the_public_bug_is_found_as_shown(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch

@@ -93,6 +93,7 @@ def test_a_simulated_log_has_exact_times(talked) -> None:
     assert log.times.times_ns == pytest.approx(printed, abs=2_000)
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_the_log_of_a_restart_stands_after_the_kill(require, tmp_path: Path, world: str) -> None:
     """Redis logs that it is ready before the run begins, and again after its second start."""

@@ -45,6 +45,7 @@ def run(tmp_path, monkeypatch, require):
     return run
 
 
+@pytest.mark.long("systems")
 @pytest.mark.parametrize(("bug", "code"), [("", 0), (REPLAY_TWICE, 1)], ids=["sound", "planted"])
 def test_a_list_shows_a_log_that_is_replayed_twice(run, capsys, bug, code):
     """``GET`` and ``SET`` cannot show it, since a second ``SET`` changes nothing."""

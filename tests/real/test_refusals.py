@@ -19,7 +19,7 @@ from lacking_machine import NO_COMPILER, NO_FUSE, NO_MTAB, NO_PTRACE, NO_ROOT, N
 
 from reprise import cluster
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("runs")]
 
 ROOT = Path(cluster.__file__).parent.parent
 SYSTEM = ("--system", "redis", "--nemesis", "kill", "--quiet")
@@ -65,7 +65,6 @@ def needs_root(require: Callable[[str, str], str]) -> None:
     require("namespaces", "takes something away from a process of its own")
 
 
-@pytest.mark.long("runs")
 def test_a_daemon_that_cannot_be_used_is_refused(
     tmp_path: Path, closed_port: str, require: Callable[[str, str], str]
 ) -> None:
@@ -126,7 +125,6 @@ def test_a_program_that_is_missing_is_named(
     assert "try: apt-get install -y fuse3" in line
 
 
-@pytest.mark.long("runs")
 def test_disks_that_cannot_be_mounted_are_refused(
     tmp_path: Path, require: Callable[[str, str], str]
 ) -> None:
@@ -144,7 +142,6 @@ def test_disks_that_cannot_be_mounted_are_refused(
     assert "try: sudo" in line
 
 
-@pytest.mark.long("runs", gate=["front3-sim-words3-(ptrace)-offered3"])
 @pytest.mark.parametrize(
     ("front", "world", "words", "obstacle", "offered"),
     [
@@ -197,9 +194,6 @@ def test_a_compose_file_without_rights_for_docker_is_refused(tmp_path: Path, req
     assert "dial unix" not in line
 
 
-@pytest.mark.long(
-    "runs", gate=["-the world ssh needs hosts: --hosts", "--hosts {} --ssh-key /nowhere-'*"]
-)
 @pytest.mark.parametrize(
     ("words", "message"),
     [

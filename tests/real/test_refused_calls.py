@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from explored_programs import command
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("disks")]
 
 SERVER = """
 import ctypes, os, socketserver, sys
@@ -93,7 +93,6 @@ def test_a_store_may_sync_its_whole_disk(tmp_path: Path, sync: str, *, valid: bo
     assert json.loads(done.stdout)["valid"] is valid, done.stdout
 
 
-@pytest.mark.long("disks")
 @pytest.mark.parametrize(("sync", "valid"), [("libc.syncfs(log)", "unknown"), ("pass", False)])
 def test_in_docker_a_loss_after_syncfs_is_unknown(tmp_path, require, sync: str, valid) -> None:
     """No filter holds the calls of a container, but they are counted."""
@@ -104,7 +103,6 @@ def test_in_docker_a_loss_after_syncfs_is_unknown(tmp_path, require, sync: str, 
     assert ("syncfs" in str(results["evidence"])) is (valid == "unknown")
 
 
-@pytest.mark.long("disks")
 @pytest.mark.parametrize(
     ("call", "valid"),
     [

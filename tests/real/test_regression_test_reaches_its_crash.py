@@ -14,7 +14,7 @@ from reprise.harness.records.shrunk import FailureRate
 from reprise.harness.scenario import load_scenario
 from reprise.harness.store import open_run
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("runs")]
 
 SOURCE = Path(__file__).parents[1] / "support" / "every_workload"
 SCENARIO = """

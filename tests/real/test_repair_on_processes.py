@@ -31,6 +31,7 @@ def run(group, *arguments):
     return group.main([str(argument) for argument in arguments], standalone_mode=False)
 
 
+@pytest.mark.long("reference")
 def test_a_cluster_serves_again_after_an_entry_that_halted_all_of_it(tmp_path, capsys):
     """Every replica halts at the rollback, at each start; when all of them skip it, the values are
     there.

@@ -86,6 +86,7 @@ def tally(tmp_path):
     return tmp_path / "tally.py"
 
 
+@pytest.mark.long("runs")
 def test_a_repaired_run_passes_and_replays_without_its_file(tally):
     """A crash that is armed during the repair strikes the program afterwards."""
     known = tally.with_name("known.txt")
@@ -143,7 +144,7 @@ def application(folder, script, steps, database="redis"):
     return reprise.run("set", **episode(system, steps))
 
 
-@pytest.mark.long("runs", gate=["redis"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("database", ["redis", "valkey"])
 def test_a_dependency_is_repaired_unasked_while_its_worker_exits(database, require, tmp_path):
     """The worker has no port, and panics whenever its database is away."""
@@ -177,6 +178,7 @@ def test_an_outage_excuses_no_other_exit(script, tmp_path):
     assert (result.findings[0]["checker"], result.findings[0]["node"]) == ("errors", "worker-1")
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     ("end", "messages"),
     [(SURVIVES, set()), (CRASHES, {"RuntimeError: no price"})],
@@ -202,6 +204,7 @@ def outlives_an_outage(tmp_path, delay_s, last_words):
     return application(tmp_path, script, ["kill db-1", "sleep 300", "restore db-1", "sleep 9500"])
 
 
+@pytest.mark.long("runs")
 def test_a_pass_shows_the_message_of_each_allowed_exit(tmp_path, capsys):
     """The worker takes half a second to sign off."""
     result = outlives_an_outage(tmp_path, 0.5, "stopped with 17 jobs left")
@@ -211,6 +214,7 @@ def test_a_pass_shows_the_message_of_each_allowed_exit(tmp_path, capsys):
     assert "1 of worker: stopped with N jobs left" in capsys.readouterr().out
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     ("last_words", "valid"), [("the ledger is wrong", False), ("lost the connection", True)]
 )

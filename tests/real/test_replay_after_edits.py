@@ -50,6 +50,7 @@ def kept(run: Path) -> set[str]:
     return {file.relative_to(run / "project").as_posix() for file in files if file.is_file()}
 
 
+@pytest.mark.long("simulator")
 def test_an_edited_module_is_named_and_further_seeds_are_tried(reprise, project) -> None:
     """A print leaves the failure and shows in the log; a refused replay leaves that log. After the
     fix no seed fails.
@@ -233,6 +234,7 @@ def test_the_verdict_names_large_values(reprise, project) -> None:
     assert open_run(run).read_results().system_options == {"value_bytes": 300}
 
 
+@pytest.mark.long("simulator")
 def test_a_private_run_stays_private_and_keeps_the_notes_of_its_owner(reprise, project) -> None:
     """The simulator copies its files into the folder, and a replay replaces that of the last."""
     scenario = failed_run(reprise, project) / "scenario.toml"

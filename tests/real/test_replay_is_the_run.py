@@ -124,6 +124,7 @@ attempt(unix.getsockopt, SOL_SOCKET, 57, 8)
 """
 
 
+@pytest.mark.long("simulator")
 def test_devices_addresses_and_names_of_sockets_repeat() -> None:
     """Linux tells their age, draws a timeout and names, and counts sockets and namespaces."""
     first, second = (simulated(printed, python(TOOLS + ASKS_THE_KERNEL)) for _ in range(2))

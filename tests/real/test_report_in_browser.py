@@ -216,6 +216,7 @@ def test_drag_zooms_and_double_click_resets(opened: Callable[..., Page]) -> None
     assert window(page) == (0, 15_000_000)
 
 
+@pytest.mark.long("reports")
 def test_shift_drag_moves_the_window(opened: Callable[..., Page]) -> None:
     """With shift held the charts are moved along the axis, not zoomed."""
     page = opened(render(synthetic_run(True)))

@@ -119,7 +119,7 @@ def test_the_fixture_reports_a_client_that_crashes(chaos):
         chaos.run("register", system=SYSTEM, options={"how": "exit"}, store="store")
 
 
-@pytest.mark.long("runs", gate=["search"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     "command", ["search register --jobs 1", "search", "search register --world sim --jobs 1"]
 )

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("runs")]
 
 ELUSIVE = Path(__file__).parents[1] / "support/elusive"
 SHORT = "--time-limit 1 --rate 50"
@@ -46,7 +46,6 @@ def search(store: Path, words: str, system: str = "system.py") -> tuple[int, dic
     return done.returncode, found, text + done.stderr
 
 
-@pytest.mark.long("runs")
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_a_panic_in_the_trial_of_joint_workloads_is_a_finding(tmp_path, world):
     """Shared keys cannot excuse it, and the output does not say that they might."""
@@ -57,7 +56,6 @@ def test_a_panic_in_the_trial_of_joint_workloads_is_a_finding(tmp_path, world):
     assert "share keys" not in text
 
 
-@pytest.mark.long("runs")
 def test_workloads_that_fail_only_together_are_a_failure(tmp_path):
     """Nothing shows that they share data, and their own seeds would pass."""
     words = f"-o bug=loses-on-mix --seeds 2 --world sim --nemesis none --quiet {SHORT}"
@@ -68,7 +66,6 @@ def test_workloads_that_fail_only_together_are_a_failure(tmp_path):
     assert json.loads(Path(found["run"], "results.json").read_text())["valid"] is False
 
 
-@pytest.mark.long("runs", gate=["--world sim"])
 @pytest.mark.parametrize("where", ["--world local", "--world sim", "--scheduler local"])
 def test_a_later_seed_that_does_not_start_ends_the_search(tmp_path, where):
     """The first seed starts, and is counted too."""
@@ -82,7 +79,6 @@ def test_a_later_seed_that_does_not_start_ends_the_search(tmp_path, where):
     assert "panic: index out of range" in text
 
 
-@pytest.mark.long("runs")
 def test_a_search_that_goes_on_has_its_seeds_after_a_panic_in_the_trial(tmp_path):
     """The trial counts beside them."""
     words = f"{PANICS} --keep-going --seeds 2 --world sim --nemesis none {SHORT}"
@@ -92,7 +88,6 @@ def test_a_search_that_goes_on_has_its_seeds_after_a_panic_in_the_trial(tmp_path
     assert (code, found["seeds"], found["runs"]["invalid"]) == (1, 3, 1)
 
 
-@pytest.mark.long("runs")
 @pytest.mark.parametrize("faults", ["none", "episodes,kill"])
 def test_a_seed_in_real_time_ends_once_its_history_is_invalid(tmp_path, faults):
     """It would last for ten minutes. It is not cut off, so all checkers judge it."""
@@ -105,7 +100,6 @@ def test_a_seed_in_real_time_ends_once_its_history_is_invalid(tmp_path, faults):
     assert found["checkers"]["rejoin"]["valid"] is True
 
 
-@pytest.mark.long("runs", gate=["9"])
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
 def test_a_failure_that_was_announced_survives_a_signal(tmp_path, number):
     """The signal goes to the whole group, as from `timeout`, while the failure is confirmed."""

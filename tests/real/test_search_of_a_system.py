@@ -191,7 +191,7 @@ def test_an_episode_can_wait_for_a_line_of_the_log(tmp_path: Path) -> None:
     )
 
 
-@pytest.mark.long("runs", gate=["where0"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("where", [("--jobs", "2"), ("--jobs", "2", "--scheduler", "local")])
 def test_a_search_needs_no_workload_and_says_what_it_rests_on(
     tmp_path: Path, where: tuple[str, ...]

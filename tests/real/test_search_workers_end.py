@@ -14,7 +14,7 @@ import pytest
 
 from reprise.commands.cli.exit_codes import Exit
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("runs")]
 
 GONE_S = 60.0
 """How long workers may take to notice, on a busy machine."""
@@ -35,7 +35,6 @@ def searching(store: Path) -> subprocess.Popen[bytes]:
     return search
 
 
-@pytest.mark.long("runs", gate=["9"])
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM, signal.SIGHUP, signal.SIGINT])
 def test_workers_end_with_their_search(tmp_path: Path, number: signal.Signals) -> None:
     """No process keeps its standard output open; unless it was killed, it prints its results."""
@@ -58,7 +57,6 @@ def test_workers_end_with_their_search(tmp_path: Path, number: signal.Signals) -
                 os.killpg(search.pid, signal.SIGKILL)
 
 
-@pytest.mark.long("runs")
 def test_a_signal_that_also_ends_the_workers_gives_no_traceback(tmp_path: Path) -> None:
     """The command `timeout` sends one to the whole group."""
     with searching(tmp_path / "store") as search:

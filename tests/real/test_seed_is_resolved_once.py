@@ -24,7 +24,7 @@ class Counted(Redis):
 """
 
 
-@pytest.mark.long("runs", gate=["search in sim"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     ("words", "processes"),
     [

@@ -159,7 +159,7 @@ def hit(result, f: str) -> list[str]:
     return [operation for operation in result.history if operation.f == f][-1].value["nodes"]
 
 
-@pytest.mark.long("runs", gate=["local"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("world", ["local", "docker"])
 def test_a_system_in_toml_has_a_service_without_clients(files, world):
     """On real processes; ``all`` are the own nodes."""
@@ -176,6 +176,7 @@ def test_a_system_in_toml_has_a_service_without_clients(files, world):
     assert hit(result, "power-loss") == ["n1", "n2", "store-1"]
 
 
+@pytest.mark.long("runs")
 def test_a_service_has_its_own_clients_and_leader(files):
     """The number of nodes is that of the system's own. A node may refuse all clients."""
     faults = scenario("kill", ["gateway:leader", "majority"])

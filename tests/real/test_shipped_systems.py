@@ -15,7 +15,7 @@ from frame_rows import assert_operations
 import reprise
 from reprise.commands.cli import main
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems")]
 
 
 @pytest.fixture(autouse=True)
@@ -44,7 +44,6 @@ def run(
     return reprise.run(workload, system=system, store=tmp_path, **settings)
 
 
-@pytest.mark.long("systems")
 def test_a_failure_is_reproduced_from_its_folder(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -84,7 +83,6 @@ def test_a_run_keeps_what_explains_it(tmp_path: Path) -> None:
     assert result.data["stepped_aside"]
 
 
-@pytest.mark.long("systems")
 def test_postgresql_is_serializable_after_a_power_loss(tmp_path: Path) -> None:
     """The server runs as a user of its own and recovers by itself."""
     result = run(tmp_path, "append", "postgresql", at(1.5, "power-loss"), time_limit_s=2.5)
@@ -93,7 +91,6 @@ def test_postgresql_is_serializable_after_a_power_loss(tmp_path: Path) -> None:
     assert result.data["promise"] == "serializable"
 
 
-@pytest.mark.long("systems")
 def test_etcd_survives_the_power_loss_of_all_nodes(tmp_path: Path) -> None:
     """Three nodes find each other again."""
     result = run(tmp_path, "register", "etcd", at(1.0, "power-loss", duration_ns=50_000_000))
@@ -102,7 +99,6 @@ def test_etcd_survives_the_power_loss_of_all_nodes(tmp_path: Path) -> None:
     assert result.data["facts"]["power_losses"] == 3
 
 
-@pytest.mark.long("systems")
 def test_pysyncobj_loses_elements_at_a_power_loss(tmp_path: Path) -> None:
     """Its log is mapped into memory and never fsynced."""
     result = run(tmp_path, "set", "pysyncobj", at(1.5, "power-loss", duration_ns=50_000_000))
@@ -164,7 +160,6 @@ Server((sys.argv[1], 6379), Connection).serve_forever()
 """
 
 
-@pytest.mark.long("systems")
 def test_a_node_that_was_killed_while_it_started_serves_before_the_next_fault(
     tmp_path: Path,
 ) -> None:
@@ -189,7 +184,6 @@ def test_a_node_that_was_killed_while_it_started_serves_before_the_next_fault(
     assert any(killed[0] < time_ns < killed[4] for time_ns in added)
 
 
-@pytest.mark.long("systems")
 def test_the_program_in_the_reference_runs(tmp_path: Path, monkeypatch: Any) -> None:
     """The example of docs/python.md does what it says."""
     monkeypatch.chdir(tmp_path)

@@ -101,7 +101,7 @@ async def seen_by_peer(hosts, how):
     return peer.log.read_text().splitlines()
 
 
-@pytest.mark.long("disks", gate=["sim-*"])
+@pytest.mark.long("disks")
 @pytest.mark.parametrize("how", ["plain", "armed", "cut"])
 @pytest.mark.parametrize("world", ["sim", "local", "docker"])
 def test_a_peer_learns_of_a_power_loss_only_by_asking(world, how, tmp_path, require):

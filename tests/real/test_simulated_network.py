@@ -557,6 +557,7 @@ class Client:
 """
 
 
+@pytest.mark.long("simulator")
 def test_a_server_that_sheds_requests_with_a_reset_is_not_convicted(tmp_path: Path) -> None:
     """An empty answer that ends in order would mean that the key has no value."""
     (system := tmp_path / "shedding.py").write_text(SHEDDING)

@@ -49,6 +49,7 @@ print(*(open(f"/proc/{name}").read()
 """
 
 
+@pytest.mark.long("simulator")
 def test_a_seed_decides_everything_that_a_program_can_see() -> None:
     """Threads, randomness, addresses, times of files and /proc repeat, and another seed changes
     them.
@@ -239,6 +240,7 @@ def test_a_program_runs_as_its_user_and_changes_nothing_outside(tmp_path: Path) 
     assert not Path("/tmp", name).exists()
 
 
+@pytest.mark.long("simulator")
 @pytest.mark.parametrize(
     ("code", "reason"),
     [
@@ -304,6 +306,7 @@ def _processes_with(variable_or_word: str) -> list[int]:
     return found
 
 
+@pytest.mark.long("simulator")
 @pytest.mark.parametrize(
     "prefix", [[], ["unshare", "--map-user=1000", "--map-group=1000"]], ids=["own user", "no root"]
 )

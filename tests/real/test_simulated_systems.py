@@ -267,6 +267,7 @@ class Lagging(Redis):
 """
 
 
+@pytest.mark.long("simulator")
 def test_a_node_that_is_behind_may_catch_up_before_the_next_episode(require, reprise, tmp_path):
     """Under a load that never pauses it would fall further behind, and seem not to come back."""
     require("redis", "is simulated")

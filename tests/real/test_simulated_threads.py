@@ -66,7 +66,7 @@ int main(int count, char **words) {
 """
 
 
-@pytest.mark.long("simulator", gate=["9"])
+@pytest.mark.long("simulator")
 @pytest.mark.parametrize("number", ["9", "15"])
 def test_children_with_threads_get_the_signal_of_their_parents_death(number, tmp_path) -> None:
     """First a thread ends, then a process; each has a child and a grandchild. Runs repeat."""
@@ -144,6 +144,7 @@ int main() {
 """
 
 
+@pytest.mark.long("simulator")
 def test_threads_that_spin_are_preempted_at_the_same_places_in_each_run(tmp_path) -> None:
     """Two take turns through a spin lock, one with all signals blocked; one waits for a signal,
     and counts its rounds, or reads the time stamp counter.
@@ -209,6 +210,7 @@ def test_the_code_of_the_clock_is_what_its_source_assembles_to(tmp_path) -> None
     assert found == {name: code.replace(" ", "") for name, code in clock_page.CODE.items()}
 
 
+@pytest.mark.long("simulator")
 def test_doctor_and_verdict_say_if_the_processor_cannot_hide_rdrand(
     monkeypatch, capsys, tmp_path, require
 ) -> None:

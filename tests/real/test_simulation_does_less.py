@@ -130,7 +130,7 @@ def test_the_service_of_a_system_that_prepares_nothing_is_prepared_once(tmp_path
     assert len(found) == 1
 
 
-@pytest.mark.long("simulator", gate=["always-0-seeds0"])
+@pytest.mark.long("simulator")
 @pytest.mark.parametrize(("appendfsync", "code", "seeds"), [("always", 0, [0, 1]), ("no", 1, None)])
 def test_a_search_runs_only_a_failure_twice(
     tmp_path: Path, monkeypatch, capsys, *, appendfsync: str, code: int, seeds: list[int] | None

@@ -143,6 +143,7 @@ async def real_boot_ids(folder: Path):
         hosts.close()
 
 
+@pytest.mark.long("simulator")
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_a_power_loss_is_a_new_boot_and_a_kill_is_not(require, tmp_path, world: str) -> None:
     """Each node has a boot id of its own."""

@@ -47,6 +47,7 @@ BLAME = (
 )
 
 
+@pytest.mark.long("simulator")
 @pytest.mark.slow
 @pytest.mark.real
 @pytest.mark.parametrize(

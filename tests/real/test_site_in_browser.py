@@ -23,7 +23,7 @@ from reprise.harness.store import Store
 from reprise.reports.night_page import write_pages
 from reprise.reports.site.server import make_server
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("reports")]
 
 HOSTILE = '"><script>document.title="broken"</script><img src="missing.png">'
 

@@ -11,6 +11,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 REPRISE = Path(__file__).parents[2] / "reprise"
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("subject", ["registry --nodes 1", "set --system redis-sentinel"])
 def test_a_start_that_takes_too_long_names_the_option(
     subject: str, tmp_path: Path, require: Callable[[str, str], str]

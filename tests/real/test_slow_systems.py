@@ -20,7 +20,7 @@ from reprise.cluster.worlds.system.world import SystemWorld
 from reprise.harness.history.operation import Operation
 from reprise.nemesis.process import ProcessNemesis
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("runs")]
 
 NODES = ("n1", "n2", "n3")
 
@@ -58,7 +58,6 @@ def _needs(require: Callable[[str, str], str]) -> None:
     require("fuse", "mounts their disks")
 
 
-@pytest.mark.long("runs", gate=["options0-0-"])
 @pytest.mark.parametrize(
     ("options", "code", "says"),
     [([], 0, ""), (["-o", "final_timeout_s=0.2"], 2, "needs a longer final_timeout_s")],
@@ -122,7 +121,6 @@ class Cluster(System):
         self.recovered += 1
 
 
-@pytest.mark.long("runs", gate=["together"])
 @pytest.mark.parametrize(
     ("in_order", "before"), [(False, []), (True, [["n1"], ["n1", "n2"]])], ids=["together", "order"]
 )

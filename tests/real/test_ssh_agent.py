@@ -128,6 +128,7 @@ def is_gone(pid: int) -> bool:
     return not Path(f"/proc/{pid}").exists()
 
 
+@pytest.mark.long("containers")
 def test_the_files_of_a_node_are_sent_before_its_exit_code(tmp_path):
     """Log and trace come while the node lives; the exit code of a killed one comes last."""
     agent = Agent(tmp_path)
@@ -146,6 +147,7 @@ def test_the_files_of_a_node_are_sent_before_its_exit_code(tmp_path):
     assert list((tmp_path / ".reprise/runs").iterdir()) == []
 
 
+@pytest.mark.long("containers", gate=["-mreprise.cluster.worlds.ssh_agent"])
 @pytest.mark.parametrize("program", ["-mreprise.cluster.worlds.ssh_agent", SHORT_LEASE])
 def test_an_agent_ends_its_node_when_its_harness_is_gone_or_silent(tmp_path, program):
     """An agent exits at the end of its input, and without messages when its lease is over."""

@@ -26,7 +26,7 @@ from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.world import DiskFault, Limits, LinkFault
 from reprise.commands.campaign.reference.world_abilities import CAPABILITIES
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("containers")]
 
 ROOT = Path(cluster.__file__).parent.parent
 CONNECT = """
@@ -74,7 +74,6 @@ def wait_until_it_connects_in(lab: ssh_lab.Lab, world: Any, target: str, limit_s
         assert time.monotonic() < deadline, took_s
 
 
-@pytest.mark.long("containers")
 def test_links_are_degraded_and_nodes_limited_through_sudo(tmp_path: Path) -> None:
     """Delay reaches the packets of the link and no others, bandwidth and limits are set in the
     kernel, healing removes all.
@@ -123,7 +122,6 @@ def test_links_are_degraded_and_nodes_limited_through_sudo(tmp_path: Path) -> No
     wait_until_nothing_is_held(lab)
 
 
-@pytest.mark.long("containers")
 def test_a_killed_agent_leaves_no_fault(tmp_path: Path) -> None:
     """With filters, a packet queue, a shaped device, a group and a mount in force, its guard
     removes them all, and the next run its folder.
@@ -185,7 +183,6 @@ world.run(main())
 """
 
 
-@pytest.mark.long("containers")
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_a_harness_that_ends_in_the_middle_leaves_no_fault(
     tmp_path: Path, number: signal.Signals

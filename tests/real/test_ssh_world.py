@@ -24,7 +24,7 @@ from reprise.cluster.worlds.reference.ssh import site
 from reprise.commands.cli import main
 from reprise.harness.store import RunFolder
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("containers")]
 
 
 @pytest.fixture(scope="module")
@@ -52,7 +52,6 @@ def wait_until_nothing_is_left(lab, hosts=tuple(range(ssh_lab.COUNT))):
         time.sleep(0.1)
 
 
-@pytest.mark.long("containers")
 def test_clients_are_cut_off_and_ssh_and_peers_are_not(tmp_path, lab):
     """A node that no client reaches still follows its leader, and its host still takes commands."""
     world = ssh_lab.world(tmp_path / "run", CONFIG)
@@ -72,7 +71,6 @@ def test_clients_are_cut_off_and_ssh_and_peers_are_not(tmp_path, lab):
     wait_until_nothing_is_left(lab)
 
 
-@pytest.mark.long("containers")
 def test_without_root_the_nodes_cut_their_own_links(tmp_path, lab):
     """Without the right to drop packets partitions still happen, power is still lost, and
     capabilities say what is missing.
@@ -96,7 +94,6 @@ def test_without_root_the_nodes_cut_their_own_links(tmp_path, lab):
     assert json.loads((tmp_path / "run/nodes/n1/config.json").read_text())["undo_log"]
 
 
-@pytest.mark.long("containers")
 def test_events_of_hosts_with_other_clocks_are_put_in_order(tmp_path, monkeypatch):
     """The offset of each clock is measured: times of nodes fit the run, and the uncertainty is a
     fact.
@@ -138,7 +135,6 @@ def refused(capsys, lab, *changes, hosts=None):
     return line
 
 
-@pytest.mark.long("containers")
 def test_what_cannot_work_is_refused_before_anything_starts(tmp_path, lab, capsys, monkeypatch):
     """A wrong key, an unknown or changed host key, a host that is not there, one too few: a line
     each, and what to do.

@@ -13,7 +13,7 @@ from reprise.harness.records.project import Project
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import Store
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("runs")]
 
 
 @pytest.fixture

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -16,6 +17,7 @@ import pytest
 
 from reprise.cluster.worlds.disks.mounted import daemon_watch
 from reprise.cluster.worlds.disks.mounted.mount_table import (
+    FILE_SYSTEM,
     MountEntry,
     mounted_disks,
     unmount,
@@ -105,6 +107,20 @@ def stop_daemons(folder: Path) -> None:
         os.kill(disk.daemon, signal.SIGSTOP)
 
 
+def is_waited_for(process: subprocess.Popen[str], folder: Path) -> bool:
+    """Return whether the kernel has a call that a disk in `folder` has not answered.
+
+    The `process` may have a mount table of its own, and few machines mount that of FUSE.
+    """
+    mounts = Path(f"/proc/{process.pid}/mountinfo").read_text()
+    connections = re.findall(rf":(\d+) / {re.escape(str(folder))}/.* - {FILE_SYSTEM}", mounts)
+    table = "/sys/fs/fuse/connections"
+    files = " ".join(f"{table}/{connection}/waiting" for connection in connections)
+    script = f"mountpoint -q {table} || mount -t fusectl none {table}; cat /dev/null {files}"
+    counts = subprocess.check_output(["unshare", "--mount", "sh", "-c", script]).split()
+    return any(map(int, counts))
+
+
 def interrupt(run: subprocess.Popen[str], folder: Path) -> None:
     run.send_signal(signal.SIGINT)
     end_s = time.monotonic() + 15
@@ -116,6 +132,7 @@ def interrupt(run: subprocess.Popen[str], folder: Path) -> None:
     assert processes_of(folder) == []
 
 
+@pytest.mark.long("disks")
 def test_a_stopped_daemon_holds_up_neither_another_run_nor_ctrl_c(tmp_path):
     """The first run ends within 15 s, and leaves no mount and no process."""
     words = [*REPRISE, "run", "register", STORE, "--nemesis=none", "--quiet"]
@@ -144,7 +161,7 @@ def test_ctrl_c_ends_every_command_whose_daemons_are_stopped(tmp_path, command):
     words = [{"STORE": STORE, "PLAN": str(plan)}.get(word, word) for word in command.split()]
     with started(tmp_path, [*REPRISE, *words, f"--store={tmp_path}/store"]) as run:
         stop_daemons(tmp_path)
-        time.sleep(3)  # until something has touched a disk
+        until(lambda: is_waited_for(run, tmp_path))
         interrupt(run, tmp_path)
 
 
@@ -163,6 +180,7 @@ def test_a_stopped_daemon_ends_its_run_at_a_limit(tmp_path, monkeypatch):
     assert disks_in(tmp_path) == []
 
 
+@pytest.mark.long("disks")
 def test_a_killed_daemon_ends_its_run_with_one_line(tmp_path):
     """The run leaves no mount, and does not blame the program for the errors of its disk."""
     words = [*REPRISE, "run", "register", STORE, "--nemesis=none", "--quiet", "--time-limit=300"]
@@ -212,7 +230,7 @@ def stuck_harness(folder: Path, how: str, *before: str) -> Iterator[subprocess.P
     """Yield a process whose main thread waits for its disk."""
     with started(folder, [*before, sys.executable, "-c", HARNESS, str(folder), how]) as harness:
         harness.stdout.readline()
-        time.sleep(0.5)  # until its next call is in the kernel
+        until(lambda: is_waited_for(harness, folder))
         yield harness
 
 

@@ -152,7 +152,7 @@ def failed_run(folder: Path, program: str, capsys, world: str) -> tuple[str, str
     return " ".join(capsys.readouterr().out.split()), page
 
 
-@pytest.mark.long("runs", gate=["sim"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_the_story_begins_with_the_stuck_thread_of_a_child(tmp_path, capsys, world):
     """Twenty idle threads, the parent and the log of Redis stay out, and secrets are masked."""

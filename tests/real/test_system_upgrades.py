@@ -58,6 +58,7 @@ def _needs(require: Callable[[str, str], str]) -> None:
     require("fuse", "mounts their disks")
 
 
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(("version", "valid"), [("careless", False), ("careful", True)])
 def test_an_upgrade_must_read_what_the_old_version_wrote(
     tmp_path: Path, version: str, valid: bool

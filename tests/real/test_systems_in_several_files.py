@@ -46,7 +46,7 @@ def nemesis(options):
 }
 
 
-@pytest.mark.long("runs", gate=["run ./load/mine.py --world sim*"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     "words",
     [

@@ -79,7 +79,7 @@ def test_a_system_loses_its_power_on_another_host(tmp_path: Path, monkeypatch: A
     assert "reprise" not in lab.run(0, "cat", "/proc/self/mounts")
 
 
-@pytest.mark.long("containers", gate=["folder-unknown"])
+@pytest.mark.long("containers")
 @pytest.mark.parametrize(("place", "valid"), [("data", True), ("folder", "unknown")])
 def test_the_disk_control_finds_where_a_host_keeps_the_log(place, valid, tmp_path, monkeypatch):
     """The store fsyncs each write, so it loses nothing in either place."""

@@ -11,10 +11,9 @@ import pytest
 
 from reprise.harness.toml_writer import dumps
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("runs")]
 
 
-@pytest.mark.long("runs", gate=["exits"])
 @pytest.mark.parametrize(
     ("script", "code", "says"),
     [
@@ -68,7 +67,6 @@ def test_a_system_that_does_not_stay_is_refused(
     assert str(tmp_path) not in processes
 
 
-@pytest.mark.long("runs")
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_a_job_that_a_hook_leaves_is_not_blamed_on_the_command(
     tmp_path: Path, require: Callable[[str, str], str], world: str

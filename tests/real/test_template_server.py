@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.real]
 TEAR = 'printf "$0" > log'
 
 
+@pytest.mark.long("runs", gate=['[[]"r0", 1'])
 @pytest.mark.parametrize("torn", [r'["r0", 1', r"\0\0\0, 1]\n"])
 def test_it_starts_again_after_a_torn_write(tmp_path: Path, monkeypatch, torn: str) -> None:
     """A power loss keeps the beginning of the last line, or only its end."""

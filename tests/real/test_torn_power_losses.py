@@ -59,6 +59,7 @@ def test_by_default_an_append_can_also_leave_zeros(tmp_path: Path) -> None:
     assert bytes(len(APPENDED)) in asyncio.run(tails(tmp_path, seed=0))
 
 
+@pytest.mark.long("disks")
 def test_the_seed_decides_how_a_power_loss_tears(tmp_path: Path) -> None:
     """A repeat tears alike, another seed otherwise, and hosts without a seed do not tear."""
     first, again, other, none = (

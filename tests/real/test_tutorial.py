@@ -77,7 +77,7 @@ def carry_out(folder: Path, chapter: str, *, runs: bool) -> None:
                 assert [line for line in expected if not is_printed(line, output)] == [], output
 
 
-@pytest.mark.long("pages", gate=["3. *"])
+@pytest.mark.long("pages")
 @pytest.mark.parametrize(
     "number", range(len(CHAPTERS)), ids=[chapter.partition("\n")[0] for chapter in CHAPTERS]
 )

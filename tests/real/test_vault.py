@@ -23,7 +23,7 @@ ROOT = Path(__file__).parents[2]
 START_S = 60
 TOKEN = "root"
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems")]
 
 
 class Vault:
@@ -147,7 +147,6 @@ def test_a_node_whose_key_is_in_vault_completes_the_life_cycle(
         assert "values: key 3, encrypted since entry" in capsys.readouterr().out
 
 
-@pytest.mark.long("systems")
 def test_what_vault_refuses_is_named_in_one_line(vault, tmp_path):
     """Wrong, expired and restricted tokens, keys that are missing or others, an unknown
     certificate.
@@ -176,7 +175,6 @@ def test_what_vault_refuses_is_named_in_one_line(vault, tmp_path):
         assert "\n" not in str(failure.value)
 
 
-@pytest.mark.long("systems")
 def test_a_key_file_follows_a_rotation_in_vault(vault, tmp_path, monkeypatch):
     """The old file still opens; `protect` encrypts it with the new version, after which the old one
     may go.

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from billing_project import API, PROJECT, WITHOUT_ROOT, write
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("runs")]
 
 FLOOD = """
 import signal
@@ -46,7 +46,6 @@ def reprise(project: Path, words: str, user=WITHOUT_ROOT) -> int:
     return subprocess.run(command, cwd=project, check=False).returncode
 
 
-@pytest.mark.long("runs", gate=["wrong answers"])
 @pytest.mark.parametrize(
     ("copies", "code"),
     [
@@ -66,7 +65,6 @@ def test_a_program_that_is_flooded_with_signals_gets_the_verdict_of_root(project
     assert (project / "interrupted").exists()
 
 
-@pytest.mark.long("runs")
 def test_a_search_watches_once_and_copies_what_it_saw_but_no_other_tracked_file(project):
     """Nothing names the migration. The short run has two starts, and each seed has one."""
     counting = 'with open(TOP / "starts", "a") as starts:\n    starts.write(".")\n'

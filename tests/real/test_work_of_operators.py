@@ -46,6 +46,7 @@ def exact(store, system, f="episode", value=None, *, world="sim", workload="set"
     )
 
 
+@pytest.mark.long("runs")
 def test_the_correct_store_is_restored_and_a_wiped_node_catches_up(tmp_path):
     """Both lines are earned."""
     result = run(tmp_path, RESTORE, WIPE, system=STORE, workload="append")
@@ -66,7 +67,7 @@ def test_the_correct_store_passes_each_other_entry(tmp_path, entry):
     assert {*result.data["facts"]["everyday_faults_done"]} == {entry}
 
 
-@pytest.mark.long("bugs", gate=["lacks-the-log"])
+@pytest.mark.long("bugs")
 @pytest.mark.parametrize(
     "lines",
     [
@@ -91,7 +92,7 @@ def test_a_backup_that_lacks_applied_writes_is_a_finding(tmp_path, lines):
     assert "got a backup" in found["circumstances"]
 
 
-@pytest.mark.long("runs", gate=["empty"])
+@pytest.mark.long("runs")
 @pytest.mark.parametrize(
     ("line", "words"),
     [
@@ -161,7 +162,7 @@ def test_a_member_of_etcd_that_was_replaced_refuses_a_wiped_disk_too(tmp_path, r
     assert (result.valid, result.facts["wipes_refused"]) == (True, 1)
 
 
-@pytest.mark.long("systems", gate=["etcd"])
+@pytest.mark.long("systems")
 @pytest.mark.parametrize(
     ("system", "program", "variables", "steps"),
     [
@@ -208,6 +209,7 @@ def test_only_the_user_of_a_container_may_write_its_backup(tmp_path, require):
     assert result.valid is True, result.findings
 
 
+@pytest.mark.long("runs")
 def test_an_exact_upgrade_needs_no_keys(tmp_path):
     """It hits all nodes."""
     result = exact(tmp_path, STORE, "upgrade", versions=TWO)
@@ -247,7 +249,7 @@ def test_the_next_version_starts_on_the_crash_states_of_the_old_one(tmp_path):
     assert {crash["upgrade"] for crash in crashes} == {"new"}
 
 
-@pytest.mark.long("systems", gate=["*restore"])
+@pytest.mark.long("systems")
 @pytest.mark.parametrize("entry", [RESTORE, WIPE, "system: life of a new member"])
 def test_etcd_is_restored_refuses_a_wiped_disk_and_joins_as_a_learner(tmp_path, require, entry):
     """Its revisions go back at the restore."""

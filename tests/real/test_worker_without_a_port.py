@@ -49,6 +49,7 @@ class Mailer(System):
 """
 
 
+@pytest.mark.long("runs")
 def test_the_clients_of_a_worker_talk_to_its_queue(tmp_path, require):
     """It moves each job in one step, so its kills lose nothing."""
     require("namespaces", "isolates the nodes")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from tier_parts import PARTS, PARTS_OF_FILES, parts_touched_by
-from tiers import has_long_tests
+from tiers import TIERS, has_long_tests
 
 ROOT = Path(__file__).parents[2]
 
@@ -165,10 +165,16 @@ def test_the_command_runs_a_part(project):
     assert project.run(arguments, exit_code=1, fail="") == {"bug"}
 
 
-def test_the_tests_of_verdicts_and_of_earlier_releases_are_in_the_gate():
+def test_the_tests_of_verdicts_are_in_the_gate():
     """The score of ``verdict_mutants.py`` is that of the gate."""
     modules = runpy.run_path(str(ROOT / "benchmarks" / "verdict_mutants.py"))["MODULES"]
     files = [ROOT / name for names in modules.values() for name in names]
-    files += ROOT.glob("tests/compat/test_*.py")
 
     assert [file for file in files if has_long_tests(file)] == []
+
+
+def test_only_real_runs_of_earlier_releases_may_leave_the_gate(pytestconfig):
+    """That their stored data opens is tested for every change."""
+    long = [test for test in pytestconfig.stash[TIERS]["long"] if test.path.match("compat/*")]
+
+    assert [test.nodeid for test in long if not test.get_closest_marker("real")] == []

@@ -71,6 +71,7 @@ def test_a_command_whose_fetch_fails_ends_before_its_work(asked, capsys, words, 
     assert not Path("store").exists()
 
 
+@pytest.mark.long("installations")
 @pytest.mark.slow
 def test_a_night_fetches_nothing_for_its_trends(asked):
     """A second night would draw them."""

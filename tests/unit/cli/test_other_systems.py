@@ -35,6 +35,7 @@ if __name__ == "__main__":
 """
 
 
+@pytest.mark.long("runs")
 @pytest.mark.slow
 def test_the_first_command_runs_the_simulated_part_on_macos(tmp_path: Path) -> None:
     """`./reprise run` says that real processes were left out, and why; the verdict is that of the

@@ -267,6 +267,7 @@ def test_a_cause_of_the_reference_cluster_is_accepted_fixed_and_back(tmp_path):
     assert found == [(False, "accepted"), (False, "fixed"), (True, "back")]
 
 
+@pytest.mark.long("nights")
 @pytest.mark.slow
 @pytest.mark.real
 def test_the_cause_of_an_exploration_is_fixed_by_an_edit_of_its_script(tmp_path):

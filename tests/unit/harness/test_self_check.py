@@ -68,6 +68,7 @@ def test_the_first_step_that_differs_is_named_with_its_place_in_the_code() -> No
     assert "in draws_more" in str(caught.value)
 
 
+@pytest.mark.long("runs")
 @pytest.mark.slow
 @pytest.mark.usefixtures("chance")
 def test_a_search_with_a_nondeterministic_run_ends_with_255(
