@@ -3,8 +3,9 @@ healed.
 
 1. The client that still holds the lock gives it back.
 2. One thread at each node reads all that was acknowledged. It repeats a read that fails for the
-   recovery timeout, and one that may only be stale for ``settle_s``. The workload ``repeat`` then
-   sends some requests again, as long as a read, and reads once more.
+   recovery timeout, and one that may only be stale for ``settle_s``. What the nodes answer
+   differently is read once more (`workloads.disputed_reads`). The workload ``repeat`` then sends
+   some requests again, as long as a read, and reads once more.
 3. A write must succeed at some node (`workloads.stuck_keys`).
 
 The reads are ordinary operations of the history. The workload's checker judges their answers, and
@@ -43,6 +44,7 @@ from reprise.harness.history.paired import NEVER
 from reprise.harness.history.request_ids import REPEAT, is_answer
 from reprise.harness.runner.timeouts import ClientTimeouts
 from reprise.workloads.acknowledged import Acknowledged
+from reprise.workloads.disputed_reads import with_disputed_reads
 from reprise.workloads.repeat import last_repeats
 
 RETRY_NS: Final = SECOND_NS // 5
@@ -89,6 +91,10 @@ def ending(
         return [{"f": READ_BACK, "value": [key, None]} for key in known.further_keys if reads_keys]
 
     reads = at_each_node([final, when_due(further_keys)], known, threads, read_limits)
+    if not read_limits.may_be_stale:  # or `at_each_node` has waited for those that lag
+        reads = with_disputed_reads(
+            reads, lambda disputed: once_at_each_node(disputed, threads, read_limits)
+        )
     return phases(limit(_RELEASES_MAX, _Release(known)), reads)
 
 
