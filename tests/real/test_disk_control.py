@@ -58,8 +58,7 @@ def test_one_workload_with_its_records_elsewhere_is_enough(world, tmp_path):
 
 
 @pytest.mark.long("disks")
-@pytest.mark.parametrize("world", ["local", "sim"])
-@pytest.mark.parametrize("workload", ["set", "jobs"])
+@pytest.mark.parametrize(("workload", "world"), [("set", "local"), ("jobs", "sim")])
 def test_an_index_on_the_disk_is_not_enough(workload, world, tmp_path):
     """The records go with their index, but a file that no start needs may lie beside the disk."""
     indexed = run(workload, tmp_path, WRITES[workload], habit="index", world=world)

@@ -144,26 +144,23 @@ def assert_commands_work(folders: dict[str, Path], project: Path) -> None:
         assert had_no_time or done.code == (1 if is_new_verdict else 0), f"{command}\n{done.output}"
 
 
-def read_sent(tab, page: Path, *, all_commands: bool) -> dict[str, Path]:
+def read_sent(tab, page: Path) -> dict[str, Path]:
     """Follow the links of a sent page, and return the folder in which to type each command."""
     pages = follow_links(tab, page.as_uri(), within=f"{top_of(page).as_uri()}/")
     assert pages[page.as_uri()]
-    typed = pages if all_commands else {page.as_uri(): pages[page.as_uri()]}
-    return {one: path_of(address).parent for address, commands in typed.items() for one in commands}
+    return {one: path_of(address).parent for address, commands in pages.items() for one in commands}
 
 
 @pytest.mark.parametrize(
-    ("tab", "typed"),
-    [("chromium", "first_pages"), ("chromium", "all_pages"), ("firefox", "no_pages")],
-    indirect=["tab"],
+    ("tab", "is_typed"), [("chromium", True), ("firefox", False)], indirect=["tab"]
 )
-def test_no_link_and_no_command_is_dead(made, tab, typed, tmp_path):
+def test_no_link_and_no_command_is_dead(made, tab, is_typed, tmp_path):
     """That holds in the store, through ``latest``, under ``serve``, in a zip and after ``keep``.
 
-    The gate types only the commands of the page that was sent, and of the night after ``keep``.
+    The commands are the same in both browsers, so they are typed once.
     """
     project, pages = made
-    store, is_all = project / "store", typed == "all_pages"
+    store = project / "store"
     within = f"{store.as_uri()}/"
 
     stored = follow_links(tab, *(page.as_uri() for page in pages.values()), within=within)
@@ -180,17 +177,17 @@ def test_no_link_and_no_command_is_dead(made, tab, typed, tmp_path):
         command for page in (*latest.values(), *served.values()) for command in page
     } == commands
     assert all(any(page.parent.glob("runs/*/*")) for page in (pages["job"], pages["search"]))
-    assert_commands_work(dict.fromkeys(commands if is_all else (), project), project)
+    assert_commands_work(dict.fromkeys(commands if is_typed else (), project), project)
 
     with without(store):
         for page in sent:
-            folders = read_sent(tab, page, all_commands=is_all)
-            assert_commands_work(folders if typed != "no_pages" else {}, project)
+            folders = read_sent(tab, page)
+            assert_commands_work(folders if is_typed else {}, project)
 
     deleted, pages["night"] = pages["night"], make(project, MAKERS["night"])
     assert not deleted.exists()
     kept = follow_links(tab, pages["list"].as_uri(), within=within)
-    typed_again = kept[pages["night"].as_uri()] if typed != "no_pages" else ()
+    typed_again = kept[pages["night"].as_uri()] if is_typed else ()
     assert_commands_work(dict.fromkeys(typed_again, project), project)
 
 
@@ -210,4 +207,4 @@ def test_a_job_on_other_hosts_is_whole_too(world, tab, require, tmp_path):
         sent = download(site, store, page, tmp_path / "a/Downloads")
 
     with without(store):
-        assert_commands_work(read_sent(tab, sent, all_commands=False), tmp_path)
+        assert_commands_work(read_sent(tab, sent), tmp_path)

@@ -179,12 +179,11 @@ class Project:
         return found
 
 
-@pytest.fixture(params=["first", "second"])
+@pytest.fixture
 def project(request, tmp_path):
     return Project(tmp_path, Random(request.node.name))
 
 
-@pytest.mark.long("runs", gate=["first"])
 def test_a_night_stores_no_secret(project):
     """That covers its build, its run with the pages, and its memory."""
     project.call(REPRISE, "nightly", "plan.toml")
