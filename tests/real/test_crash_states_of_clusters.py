@@ -305,8 +305,12 @@ def test_a_reproducer_whose_states_all_have_an_accepted_cause_is_no_evidence(tmp
 def test_states_that_wait_for_a_wrong_replica_keep_a_search_from_passing_but_not_from_going_on(
     tmp_path,
 ):
-    """Their recovery timeout is longer than the budget, and the store promises no single log."""
-    words = ["explore", "--system", subclass(tmp_path, "one_log = False"), "--phase", "life"]
+    """Their recovery timeout is longer than the budget. The store promises no single log and
+    prints no events, since either would convict it at once.
+    """
+    silent = """["sh", "-c", 'exec "$@" >/dev/null', "sh", *super().command(node)]"""
+    store = subclass(tmp_path, "one_log = False", f"def command(self, node): return {silent}")
+    words = ["explore", "--system", store, "--phase", "life"]
     options = ["-o", "defect=mark_before_snapshot", "-o", "recovery_timeout_s=300"]
 
     done = command(*words, "--budget", "100s", *options, "--store", tmp_path / "store", "--json")

@@ -58,7 +58,8 @@ def test_real_nodes_show_the_bug_of_the_original_rules(job):
     assert (code, real["valid"]) == (1, False)
     assert re.findall(r"✗ (.*?)  ", text) == ["replays of an older epoch changed nothing"]
     shrink = ["shrink", real["run"]]
+    then = " --hosts " if real["world"] == "ssh" else "<"
     for page in ("summary.html", "report.html"):
-        assert f"reprise shrink {real['run']}<" in Path(real["run"], page).read_text()
+        assert f"reprise shrink {real['run']}{then}" in Path(real["run"], page).read_text()
     if real["world"] == "local":
         assert main([*shrink, "--jobs", "1", "--quiet"]) == 0
