@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 from world_lab import NODES as MEMBERS
-from world_lab import SECOND, checks, get, kinds, leader, put, until
+from world_lab import SECOND, checks, get, kinds, leader, put, state_of, until
 
 from reprise.cluster.requests import Request
 from reprise.workloads.reference.leader_client import LeaderConnection
@@ -40,9 +40,11 @@ def test_a_node_that_the_world_does_not_have_cannot_join(check):
         await put(world)
         name = await leader(world)
         with closing(LeaderConnection(world, name)) as connection:
-            reply = await connection.ask(Request("membership.change", {"adds": ["n9"]}), 5 * SECOND)
+            reply = await connection.ask(
+                Request("membership.change", {"adds": ["n9"]}), 60 * SECOND
+            )
         assert (reply.status, reply.code) == ("refused", "InvalidArgument")
-        assert (await world.inspect(name))["configuration"]["index"] == 0
+        assert (await state_of(world, name))["configuration"]["index"] == 0
 
     check(statement)
 
@@ -61,7 +63,7 @@ def test_a_spare_waits_joins_and_comes_back(check):
         value = await put(world)
 
         await world.start_spare(SPARE)
-        assert (await world.inspect(SPARE))["configuration"]["voters"] == []
+        assert (await state_of(world, SPARE))["configuration"]["voters"] == []
         assert (await ask(world, "membership.change", adds=[SPARE])).status == "ok"
         assert (await ask(world, "membership.change", promotes=[SPARE])).status == "ok"
         assert (await ask(world, "membership.transfer", target=SPARE)).status == "ok"
@@ -70,6 +72,6 @@ def test_a_spare_waits_joins_and_comes_back(check):
         await world.kill(SPARE)
         await world.start(SPARE)
         assert await get(world, SPARE) == value
-        assert (await world.inspect(SPARE))["configuration"]["voters"] == list(NODES)
+        assert (await state_of(world, SPARE))["configuration"]["voters"] == list(NODES)
 
     check(statement, spoils=True)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from world_lab import MS, NODES, SECOND, checks, events, get, kinds, leader, put, until
+from world_lab import MS, NODES, SECOND, checks, events, get, kinds, leader, put, state_of, until
 
 from reprise.cluster.reference.node.crash_points import UnknownCrashPoint
 from reprise.cluster.requests import CrashOrder, Request
@@ -288,8 +288,8 @@ def test_a_snapshot_is_taken_when_it_is_asked_for(check: Check) -> None:
         for _ in range(5):
             await put(world)
         name = await leader(world)
-        before = (await world.inspect(name))["snapshot_index"]
-        reply = await world.connect(name).call(Request("inspect.snapshot", {}), 5 * SECOND)
+        before = (await state_of(world, name))["snapshot_index"]
+        reply = await world.connect(name).call(Request("inspect.snapshot", {}), 60 * SECOND)
         assert reply.value == {"started": True}
 
         async def with_snapshot() -> Any:

@@ -72,15 +72,15 @@ def file(tmp_path: Path, require) -> Path:
 @pytest.mark.parametrize("world", ["sim", "local", "docker"])
 def test_a_command_sees_its_container_as_the_file_describes_it(file: Path, world: str) -> None:
     """Files outlast a kill, a command that is killed is no finding, and mounts are copies."""
-    kill = {"f": "kill", "when": {"kind": "at", "time_s": 0.5}, "targets": ["box"]}
-    faults = [{**kill, "value": {"duration_ns": 1}}]
+    under_way = {"kind": "after", "f": "serial_driver_endless", "type": "invoke", "delay_s": 0.5}
+    faults = [{"f": "kill", "when": under_way, "targets": ["box"], "value": {"duration_ns": 1}}]
 
     result = reprise.run(
         "test-commands",
         system=str(file),
         world=world,
         store=file.parent / "store",
-        time_limit_s=2.0,
+        time_limit_s=6.0,
         faults=faults,
     )
 

@@ -304,7 +304,8 @@ def test_a_container_that_ends_under_load_is_not_taken_for_a_job(tmp_path):
 
 def test_an_exit_of_a_container_just_before_a_kill_is_its_own(tmp_path):
     """Docker tells the exit code only after the kill has begun."""
-    gives_up = "test -e /ran && exec redis-server; touch /ran; redis-server & sleep 5"
+    under_load = 'until redis-cli dbsize | grep -q "^[1-9]"; do sleep 0.1; done; sleep 2'
+    gives_up = f"test -e /ran && exec redis-server; touch /ran; redis-server & {under_load}"
     text = f"""
 services:
   db:

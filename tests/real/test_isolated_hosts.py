@@ -426,9 +426,11 @@ def test_limits_hold_for_running_and_for_new_programs(tmp_path: Path) -> None:
     async def run() -> None:
         async with opened(tmp_path, "n1") as hosts:
             host = hosts.hosts["n1"]
-            grow = "import time; time.sleep(0.3)\nwhile True: b'x' * (1 << 28)"
+            wait = "import os, time\nwhile not os.path.exists('limited'): time.sleep(0.01)"
+            grow = f"{wait}\nwhile True: b'x' * (1 << 28)"
             host.start([sys.executable, "-c", grow], ended=lambda *_: None)
             await host.limit(Limits(memory_bytes=64 << 20, open_files=99))
+            (host.data / "limited").touch()
             assert await host.wait(60) == -9
             host.start(["sh", "-c", "ulimit -n > files"], ended=lambda *_: None)
             assert await host.wait(60) == 0

@@ -278,6 +278,7 @@ def test_a_direct_write_must_be_of_whole_sectors() -> None:
 
 
 REPLACED = """
+import threading
 server = socket.create_server(("127.0.0.1", 0))
 def connection():
     return socket.create_connection(server.getsockname()), server.accept()[0]
@@ -285,9 +286,9 @@ def connection():
 def replace():
     while open(f"/proc/self/task/{os.getpid()}/stat").read().split()[2] != "S" or not begun:
         time.sleep(0.01)
-    time.sleep(0.2), os.dup2(new.fileno(), old.fileno()), old_peer.send(b"old")
+    time.sleep(0.2), os.dup2(new.fileno(), old.fileno()), replaced.set(), old_peer.send(b"old")
     time.sleep(0.1), new_peer.send(b"new")
-begun = False
+begun, replaced = False, threading.Event()
 beside(replace)
 begun = True
 """
@@ -298,7 +299,10 @@ CLOSED_MEANWHILE = {
         "3 64",
     ),
     "recvmsg": (f"{REPLACED}show(old.recvmsg(9, 99)[:3])", "(b'old', [], 0)"),
-    "select": (f"{REPLACED}select.select([old], [], [], 1), show(old.recv(9))", "b'new'"),
+    "select": (
+        f"{REPLACED}select.select([old], [], [], 1), replaced.wait(), show(old.recv(9))",
+        "b'new'",
+    ),
 }
 
 

@@ -55,14 +55,15 @@ def test_a_system_loses_its_power_in_a_container(tmp_path: Path, require: Any) -
     os.kill(killed.pid, signal.SIGKILL)
     killed.wait()
 
-    loss = {"f": "power-loss", "when": {"kind": "at", "time_s": 1.5}, "targets": ["all"]}
+    steps = ["await-writes 20", "power all", "restore all", "await-calm"]
+    loss = {"f": "episode", "when": {"kind": "at", "time_s": 1.5}, "value": {"steps": steps}}
     result = reprise.run(
         "set",
         system="redis",
         world="docker",
         store=tmp_path,
         time_limit_s=2.0,
-        faults=[{**loss, "value": {"duration_ns": 50_000_000}}],
+        faults=[loss],
         options={"appendfsync": "no"},
     )
 

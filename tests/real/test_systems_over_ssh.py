@@ -56,7 +56,8 @@ def test_a_system_loses_its_power_on_another_host(tmp_path: Path, monkeypatch: A
     file = tmp_path / "store.toml"
     setup = '[["sh", "-c", "echo {name} is ready"]]'
     file.write_text(f'[system]\nprotocol = "redis"\ncommand = {command}\nsetup = {setup}\n')
-    loss = {"f": "power-loss", "when": {"kind": "at", "time_s": 1.5}, "targets": ["all"]}
+    steps = ["await-writes 20", "power all", "restore all", "await-calm"]
+    loss = {"f": "episode", "when": {"kind": "at", "time_s": 1.5}, "value": {"steps": steps}}
 
     result = reprise.run(
         "set",
@@ -64,7 +65,7 @@ def test_a_system_loses_its_power_on_another_host(tmp_path: Path, monkeypatch: A
         world="ssh",
         store=tmp_path,
         time_limit_s=2.0,
-        faults=[{**loss, "value": {"duration_ns": 50_000_000}}],
+        faults=[loss],
     )
 
     assert result.valid is False, result.findings

@@ -101,20 +101,20 @@ class NamespaceLab:
         return len(self.arrivals(source, target, packets=packets, wait_s=wait_s))
 
     def arrivals(
-        self, source: str, target: str, *, packets: int, wait_s: float
+        self, source: str, target: str, *, packets: int, wait_s: float, expected: int = 0
     ) -> list[tuple[int, float]]:
         """Send numbered packets in one burst; (number, seconds under way) of each that came, in
-        order of arrival.
+        order of arrival. Once the `expected` number has come, a silence of `wait_s` is the end.
         """
         with self.socket(source) as sender, self.socket(target) as receiver:
             receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
-            receiver.settimeout(wait_s)
             sent = []
             for number in range(packets):
                 sent.append(time.monotonic())
                 sender.sendto(number.to_bytes(4, "big"), receiver.getsockname())
             came = []
             while True:
+                receiver.settimeout(30 if len(came) < expected else wait_s)
                 try:
                     number = int.from_bytes(receiver.recv(64), "big")
                 except TimeoutError:

@@ -22,7 +22,14 @@ from reprise.cluster.reference.node.config import NodeConfig
 from reprise.cluster.systems.compose.image_content import content_hash
 from reprise.cluster.worlds.errors import WorldMissing
 from reprise.cluster.worlds.hosts.docker.base import base_image, has_image
-from reprise.cluster.worlds.hosts.docker.cleanup import labels, remove_leftovers, this_harness
+from reprise.cluster.worlds.hosts.docker.cleanup import (
+    HARNESS,
+    RUN,
+    is_dead,
+    labels,
+    remove_run,
+    this_harness,
+)
 from reprise.cluster.worlds.hosts.docker.daemon import connect, require_host
 from reprise.cluster.worlds.hosts.docker.network import make_network
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
@@ -68,6 +75,14 @@ done
 """
 
 
+def _remove_dead_labs(client: Any) -> None:
+    """What other killed runs have left stays, since a test in another worker may count it."""
+    for network in client.networks.list(filters={"label": HARNESS}):
+        owner = network.attrs["Labels"]
+        if owner[RUN].startswith("ssh-lab-") and is_dead(owner[HARNESS]):
+            remove_run(client, owner[RUN])
+
+
 class Lab:
     """Hosts, and the files of somebody who may log in to them."""
 
@@ -78,7 +93,7 @@ class Lab:
         self.known_hosts = self.folder / "known_hosts"
         self._client = connect()
         self._run = f"ssh-lab-{this_harness().rpartition(' ')[2]}"
-        remove_leftovers(self._client)
+        _remove_dead_labs(self._client)
         atexit.register(self.close)
         subprocess.run(
             ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(self.key)], check=True

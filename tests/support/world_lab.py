@@ -162,6 +162,11 @@ async def until(world: Any, find: Callable[[], Awaitable[Any]]) -> Any:
     return found
 
 
+async def state_of(world: Any, node: str) -> Any:
+    """Wait until `node` answers an inspection."""
+    return await until(world, lambda: world.inspect(node))
+
+
 async def leader(world: Any, among: Sequence[str] = NODES) -> str:
     """Wait until one of `among` leads."""
 

@@ -27,6 +27,9 @@ from reprise.cluster.requests import Request, ok
 from reprise.cluster.worlds.reference.local.ports import HeldPorts
 
 SECOND_NS = 1_000_000_000
+PATIENCE_S = 30
+"""For what must happen, also on a busy machine."""
+PATIENCE_NS = PATIENCE_S * SECOND_NS
 
 
 class FakeNode:
@@ -130,14 +133,14 @@ def in_lab(scenario, **changes):
                 await lab.serving
             ports.release()
 
-    asyncio.run(asyncio.wait_for(main(), 5))
+    asyncio.run(asyncio.wait_for(main(), 4 * PATIENCE_S))
 
 
 def test_a_request_is_answered():
     """A client's request reaches the node, and its answer the client."""
 
     async def scenario(lab):
-        assert ok("status") == await lab.client().call(Request("status", {}), SECOND_NS)
+        assert ok("status") == await lab.client().call(Request("status", {}), PATIENCE_NS)
 
     in_lab(scenario)
 
@@ -150,7 +153,7 @@ def test_request_numbers_differ_after_a_restart():
 
     async def scenario(lab):
         for _ in range(3):
-            await lab.client().call(Request("status", {}), SECOND_NS)
+            await lab.client().call(Request("status", {}), PATIENCE_NS)
         incarnations.append(lab.node.numbers)
 
     in_lab(scenario, incarnation=1)
@@ -168,8 +171,8 @@ def test_requests_that_come_together_share_one_turn():
 
     async def scenario(lab):
         client = lab.client()
-        await client.call(Request("first", {}), SECOND_NS)
-        await asyncio.gather(*(client.call(Request(f"r{i}", {}), SECOND_NS) for i in range(5)))
+        await client.call(Request("first", {}), PATIENCE_NS)
+        await asyncio.gather(*(client.call(Request(f"r{i}", {}), PATIENCE_NS) for i in range(5)))
 
         assert ["r0", "r1", "r2", "r3", "r4"] in lab.node.turns
 
@@ -183,10 +186,10 @@ def test_answers_leave_before_a_failure_ends_the_node():
 
     async def scenario(lab):
         client = lab.client()
-        await client.call(Request("first", {}), SECOND_NS)
+        await client.call(Request("first", {}), PATIENCE_NS)
         lab.node.failure = ZeroDivisionError("the disk is gone")
         answered, silent = await asyncio.gather(
-            client.call(Request("answered", {}), SECOND_NS),
+            client.call(Request("answered", {}), PATIENCE_NS),
             client.call(Request("silent", {}), SECOND_NS),
         )
 
@@ -203,8 +206,8 @@ def test_the_node_is_woken_at_its_deadline():
 
     async def scenario(lab):
         lab.node.alarm_ns = time.monotonic_ns() + SECOND_NS // 100
-        await lab.client().call(Request("first", {}), SECOND_NS)
-        await asyncio.wait_for(lab.node.woken.wait(), 1)
+        await lab.client().call(Request("first", {}), PATIENCE_NS)
+        await asyncio.wait_for(lab.node.woken.wait(), PATIENCE_S)
 
     in_lab(scenario)
 
@@ -216,12 +219,12 @@ def test_the_port_is_free_and_connections_are_closed_after_a_stop():
         client = lab.client()
         pending = asyncio.create_task(client.call(Request("silent", {}), SECOND_NS))
         await asyncio.sleep(0)
-        await client.call(Request("status", {}), SECOND_NS)
+        await client.call(Request("status", {}), PATIENCE_NS)
         lab.server.stop()
         await lab.serving
 
         assert (await pending).status == "unknown"
-        assert (await client.call(Request("status", {}), SECOND_NS)).status == "refused"
+        assert (await client.call(Request("status", {}), PATIENCE_NS)).status == "refused"
 
     in_lab(scenario)
 
@@ -282,7 +285,7 @@ def test_a_peer_without_versions_is_refused_by_a_node_with_them():
 
         assert "n1 keeps versions and n2 does not" in await lab.said.get()
         assert lab.node.received == []
-        assert (await lab.client().call(Request("status", {}), SECOND_NS)).status == "ok"
+        assert (await lab.client().call(Request("status", {}), PATIENCE_NS)).status == "ok"
         writer.close()
 
     in_lab(scenario, mvcc=True)
@@ -297,7 +300,7 @@ def test_the_reason_arrives_though_the_caller_goes_on_sending():
         caller.sendall(frame(Hello(PROTOCOL_VERSION, "peer", "yesterday", "n2", 1, "n1")))
         assert "rejected a connection" in await lab.said.get()
         caller.sendall(b"more")
-        await lab.client().call(Request("status", {}), SECOND_NS)
+        await lab.client().call(Request("status", {}), PATIENCE_NS)
         (body,) = FrameReader().feed(caller.recv(4096))
 
         assert "yesterday" in decode_reply_frame(body).reason
@@ -310,7 +313,7 @@ def test_a_client_of_another_cluster_learns_that_nothing_happened():
     """A client turned away gets a definite refusal, though its request was on the wire."""
 
     async def scenario(lab):
-        reply = await lab.client(cluster="yesterday").call(Request("kv", {}), SECOND_NS)
+        reply = await lab.client(cluster="yesterday").call(Request("kv", {}), PATIENCE_NS)
 
         assert (reply.status, reply.code) == ("refused", "Unavailable")
         assert "yesterday" in reply.message
@@ -326,7 +329,7 @@ def test_garbage_closes_the_connection_and_nothing_else():
         writer.write(b"GET / HTTP/1.1\r\n\r\n")
 
         assert await reader.read() == b""
-        assert (await lab.client().call(Request("status", {}), SECOND_NS)).status == "ok"
+        assert (await lab.client().call(Request("status", {}), PATIENCE_NS)).status == "ok"
         writer.close()
 
     in_lab(scenario)
@@ -343,17 +346,17 @@ def test_messages_of_a_cut_sender_are_dropped_until_healed():
         heartbeat = frame(PeerFrame(0, Heartbeat("n2", "n1", 1, 0, 0)))
 
         assert (
-            await client.call(Request("link.cut", {"sender": ["n2"]}), SECOND_NS)
+            await client.call(Request("link.cut", {"sender": ["n2"]}), PATIENCE_NS)
         ).status == "ok"
         writer.write(heartbeat)
         await writer.drain()
         for _ in range(3):
-            await client.call(Request("status", {}), SECOND_NS)
+            await client.call(Request("status", {}), PATIENCE_NS)
         assert lab.node.received == []
 
-        assert (await client.call(Request("link.heal", {}), SECOND_NS)).status == "ok"
+        assert (await client.call(Request("link.heal", {}), PATIENCE_NS)).status == "ok"
         writer.write(heartbeat)
-        await asyncio.wait_for(lab.node.woken.wait(), 1)
+        await asyncio.wait_for(lab.node.woken.wait(), PATIENCE_S)
         assert lab.node.received == [(0, "n2")]
         writer.close()
 
@@ -376,13 +379,13 @@ def test_messages_reach_a_peer_that_comes_up_later_and_not_one_that_is_cut():
             writer.close()
 
         listener = await asyncio.start_server(listen, *lab.peer_address)
-        await asyncio.wait_for(heard.get(), 1)
+        await asyncio.wait_for(heard.get(), PATIENCE_S)
         client = lab.client()
-        await client.call(Request("link.cut", {"to": ["n2"]}), SECOND_NS)
+        await client.call(Request("link.cut", {"to": ["n2"]}), PATIENCE_NS)
         lab.server.send(0, Heartbeat("n1", "n2", 1, 0, 0))
-        await client.call(Request("link.heal", {}), SECOND_NS)
+        await client.call(Request("link.heal", {}), PATIENCE_NS)
         lab.server.send(0, Heartbeat("n1", "n2", 2, 0, 0))
-        word = decode_peer_frame(await asyncio.wait_for(heard.get(), 1))
+        word = decode_peer_frame(await asyncio.wait_for(heard.get(), PATIENCE_S))
 
         assert word.message.term == 2
         listener.close()
@@ -398,7 +401,7 @@ def test_cuts_of_the_configuration_hold_from_the_start():
         writer.write(frame(PeerFrame(0, Heartbeat("n2", "n1", 1, 0, 0))))
         await writer.drain()
         for _ in range(3):
-            await lab.client().call(Request("status", {}), SECOND_NS)
+            await lab.client().call(Request("status", {}), PATIENCE_NS)
 
         assert lab.node.received == []
         writer.close()
@@ -415,15 +418,15 @@ def test_the_nodes_clock_runs_at_the_rate_it_is_told():
         client = lab.client()
         lab.node.alarm_ns = lab.server.now_ns() + 3600 * SECOND_NS
         before_ns, began_ns = lab.server.now_ns(), time.monotonic_ns()
-        faster = await client.call(Request("clock.rate", {"drift_ppm": 999_999_999}), SECOND_NS)
+        faster = await client.call(Request("clock.rate", {"drift_ppm": 999_999_999}), PATIENCE_NS)
         assert faster.status == "ok"
         gone_ns = lab.server.now_ns() - before_ns
         assert gone_ns < 1001 * (time.monotonic_ns() - began_ns)
 
         lab.node.alarm_ns = lab.server.now_ns() + 100 * SECOND_NS
         lab.node.woken.clear()
-        assert (await client.call(Request("status", {}), SECOND_NS)).status == "ok"
-        await asyncio.wait_for(lab.node.woken.wait(), 1)
+        assert (await client.call(Request("status", {}), PATIENCE_NS)).status == "ok"
+        await asyncio.wait_for(lab.node.woken.wait(), PATIENCE_S)
 
     in_lab(scenario)
 
@@ -432,7 +435,9 @@ def test_a_clock_that_stands_still_is_refused():
     """A rate of zero or less is no clock; the answer says what may be."""
 
     async def scenario(lab):
-        reply = await lab.client().call(Request("clock.rate", {"drift_ppm": -1_000_000}), SECOND_NS)
+        reply = await lab.client().call(
+            Request("clock.rate", {"drift_ppm": -1_000_000}), PATIENCE_NS
+        )
         assert (reply.status, reply.code) == ("refused", "InvalidArgument")
 
     in_lab(scenario)

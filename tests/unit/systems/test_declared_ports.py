@@ -87,8 +87,8 @@ def test_one_run_in_which_a_server_may_have_given_up_keeps_a_search_from_passing
 )
 def test_a_port_must_answer_as_well_as_it_did(monkeypatch, before, after, reason):
     """A server that only reads closes a connection when its client does."""
-    monkeypatch.setattr(declared_ports, "_LEARN_S", 0.3)
-    monkeypatch.setattr(declared_ports, "_CHECK_S", 0.3)
+    for limit, server in (("_LEARN_S", before), ("_CHECK_S", after)):
+        monkeypatch.setattr(declared_ports, limit, 30 if server in (OK, ERROR) else 0.3)
     does = [before]
 
     async def serve(reader, writer):
