@@ -124,7 +124,7 @@ async def restore_backup(world):
     await world.save_backup("n1", 0)
     for node in world.nodes:
         await world.kill(node)
-    await world.restore_backup("n1", 0)
+    await world.restore_backup("n1", 0, as_new=False)
 
 
 async def make_client(world):

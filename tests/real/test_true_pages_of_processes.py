@@ -85,4 +85,6 @@ def test_the_page_blames_what_the_bug_has_done(bug_id, tmp_path, monkeypatch):
     if bug_id in HALTING:
         assert 'class="verdict invalid blames-halt"' in page
         [step] = [line.text for line in card.lines if line.here and line.sign == "applied"]
-        assert step.startswith("replayed") or "while replaying" not in page
+        # Another node may halt in a replay, although the one on the card does not.
+        finding = folder.read_results().evidence[0]["what"]
+        assert step.startswith("replayed") or "while replaying" not in finding
