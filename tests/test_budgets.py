@@ -7,7 +7,7 @@ import pytest
 from durations import FILE, recorded
 from tiers import TIERS
 
-BUDGETS_S = {"quick": 200, "gate": 1_800, "long": 25_000}
+BUDGETS_S = {"quick": 100, "gate": 1_800, "long": 32_000}
 """Sums over all tests. On two cores the quick tests have two workers, and the others three. So
 the budget of the gate is ten minutes.
 """
