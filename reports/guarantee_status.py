@@ -33,7 +33,7 @@ from reprise.reports.shared_lines import one_line_each, without_needs
 
 _BROKEN_BY: Final = {
     "the total of all accounts stayed the same": ("wrong-total",),
-    "the last balances followed from the transfers": ("wrong-balances",),
+    "the last balances followed from the transfers": ("wrong-balances", "different-balances"),
     "fencing tokens only grew": ("duplicated", "order"),
     "writes with old tokens were refused": ("stale-write",),
 }

@@ -3,9 +3,9 @@ healed.
 
 1. The client that still holds the lock gives it back.
 2. One thread at each node reads all that was acknowledged. It repeats a read that fails for the
-   recovery timeout, and one that may only be stale for ``settle_s``. What the nodes answer
-   differently is read once more (`workloads.disputed_reads`). The workload ``repeat`` then sends
-   some requests again, as long as a read, and reads once more.
+   recovery timeout, and one that may only be stale for ``settle_s``. If the nodes must agree, what
+   they answer differently is read once more (`workloads.disputed_reads`). The workload ``repeat``
+   then sends some requests again, as long as a read, and reads once more.
 3. A write must succeed at some node (`workloads.stuck_keys`).
 
 The reads are ordinary operations of the history. The workload's checker judges their answers, and
@@ -36,6 +36,7 @@ from reprise.harness.generator import (
     numbered,
     on_threads,
     phases,
+    sleep,
     time_limit,
     until_ok,
 )
@@ -67,6 +68,8 @@ class ReadLimits(msgspec.Struct, frozen=True, kw_only=True):
     recovery_ns: int
     settle_ns: int
     may_be_stale: bool
+    must_agree: bool
+    """Whether in the end a write of unknown outcome must be at all nodes, or at none."""
     pause_max_ns: int = NEVER
 
 
@@ -90,11 +93,15 @@ def ending(
     def further_keys() -> Generatorish:
         return [{"f": READ_BACK, "value": [key, None]} for key in known.further_keys if reads_keys]
 
+    def once_more(disputed: Generatorish) -> Generatorish:
+        # A write of unknown outcome may have just taken effect, and others get the time to show it.
+        wait = on_threads(threads, sleep(read_limits.settle_ns))
+        again = once_at_each_node(disputed, threads, read_limits)
+        return phases(wait, again) if read_limits.may_be_stale else again
+
     reads = at_each_node([final, when_due(further_keys)], known, threads, read_limits)
-    if not read_limits.may_be_stale:  # or `at_each_node` has waited for those that lag
-        reads = with_disputed_reads(
-            reads, lambda disputed: once_at_each_node(disputed, threads, read_limits)
-        )
+    if read_limits.must_agree:
+        reads = with_disputed_reads(reads, once_more)
     return phases(limit(_RELEASES_MAX, _Release(known)), reads)
 
 

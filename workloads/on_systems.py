@@ -202,11 +202,14 @@ def _read_limits(
 ) -> ReadLimits:
     # A weaker model allows stale reads, so the system may not have said how long they last.
     has_old_snapshots = workload == "append" and promise != ON_SYSTEMS["append"][0].promise
+    may_be_stale = promise in MAY_BE_STALE or has_old_snapshots
     return ReadLimits(
         timeouts=timeouts,
         recovery_ns=limits.serve_ns,
         settle_ns=max(clients.settle_ns, limits.serve_ns if has_old_snapshots else 0),
-        may_be_stale=promise in MAY_BE_STALE or has_old_snapshots,
+        may_be_stale=may_be_stale,
+        # The other weak guarantees speak only of acknowledged writes.
+        must_agree=not may_be_stale or workload == "bank",
     )
 
 

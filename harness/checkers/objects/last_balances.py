@@ -2,13 +2,15 @@
 
 Accounts begin at 0 and may go below it. Each node's last read after the faults must show the
 acknowledged transfers, each once, and any of those with an unknown outcome (*wrong-balances*).
-Earlier reads may be stale; `harness.checkers.objects.bank` has their rules.
+All nodes must have the same ones (*different-balances*). Earlier reads may be stale;
+`harness.checkers.objects.bank` has their rules.
 """
 
-from collections import Counter
-from collections.abc import Sequence
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
 from functools import cache
-from typing import Any
+from itertools import combinations
+from typing import Any, NamedTuple
 
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import concluded, finding
@@ -19,6 +21,7 @@ from reprise.harness.checkers.objects.transfer_subsets import (
     impossible_accounts,
 )
 from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.rejoin import broken_at
 from reprise.harness.history.paired import Paired, paired, shown
 
 
@@ -42,11 +45,11 @@ class LastBalances(Bank):
         ends = [transfer.returned if transfer.ok else transfer.called for transfer in transfers]
         ends += [at for at, operation in enumerate(run.history) if operation.f == CATCH_UP]
         quiet = max(ends, default=-1)
-        last = {
-            run.history[operation.returned].node: operation
-            for operation in operations
-            if operation.f == "read" and operation.ok and operation.called > quiet
-        }
+        final_reads: defaultdict[str, list[Paired]] = defaultdict(list)
+        for operation in operations:
+            if operation.f == "read" and operation.ok and operation.called > quiet:
+                final_reads[run.history[operation.returned].node].append(operation)
+        last = {node: reads[-1] for node, reads in final_reads.items()}
         ledger = _Ledger(transfers)
         explained = {node: ledger.explains(read) for node, read in last.items()}
         right = [node for node in last if explained[node]]
@@ -55,6 +58,10 @@ class LastBalances(Bank):
             for node, read in last.items()
             if explained[node] is False
         ]
+        if not evidence:
+            may_lag = broken_at(run.trace)
+            healthy = {node: reads for node, reads in final_reads.items() if node not in may_lag}
+            evidence = self._disagreement(healthy)
         idle = "" if last else "the balances were not read after the last fault"
         if None in explained.values():
             idle = (
@@ -64,6 +71,31 @@ class LastBalances(Bank):
         kept = 0 if evidence or idle else verdict.facts["bank_transfers"]
         facts = {**verdict.facts, "bank_transfers_kept": kept}
         return concluded(self.name, facts, evidence, idle=idle)
+
+    def _disagreement(self, final_reads: Mapping[str, Sequence[Paired]]) -> list[dict[str, Any]]:
+        """Return a finding if two nodes have each stayed with another answer.
+
+        One different answer proves nothing: a transfer of unknown outcome may have taken effect
+        between the reads. So the ending asks all nodes again (`workloads.disputed_reads`).
+        """
+        steady = [
+            _SteadyAnswer(node, *reads[-2:])
+            for node, reads in sorted(final_reads.items())
+            if len(reads) > 1 and _balances(reads[-2]) == _balances(reads[-1])
+        ]
+        for one, other in combinations(steady, 2):
+            ours, theirs = _balances(one.last), _balances(other.last)
+            differing = [name for name in sorted({*ours, *theirs}) if ours[name] != theirs[name]]
+            if differing and one.was_repeated_after(other) and other.was_repeated_after(one):
+                account = differing[0]
+                what = (
+                    f"in the end {one.node} has a balance of {ours[account]:,} for {account}, but "
+                    f"{other.node} has {theirs[account]:,}: a transfer of unknown outcome is only "
+                    "at some nodes (a node that only lags needs a longer settle_s)"
+                )
+                reads = shown(one.last, other.last)
+                return [finding(self.name, "different-balances", what, **reads)]
+        return []
 
     def _finding(
         self, ledger: "_Ledger", node: str, read: Paired, right: Sequence[str]
@@ -85,6 +117,23 @@ class LastBalances(Bank):
         return finding(self.name, "wrong-balances", what, **fields, **shown(read))
 
 
+class _SteadyAnswer(NamedTuple):
+    """The last two reads at a node, which have the same answer."""
+
+    node: str
+    earlier: Paired
+    last: Paired
+
+    def was_repeated_after(self, other: "_SteadyAnswer") -> bool:
+        """Return whether the last read began when the `other` node had already given its answer."""
+        return self.last.called > other.earlier.returned
+
+
+def _balances(read: Paired) -> Counter[str]:
+    """Return the balances of `read`, with 0 for an account that it leaves out."""
+    return Counter(balances_of(read.result))
+
+
 class _Ledger:
     """The balances that are `certain` from acknowledged transfers, and the `unknown` transfers."""
 
@@ -103,7 +152,7 @@ class _Ledger:
 
     def changes(self, read: Paired) -> dict[str, int]:
         """Return what the unknown transfers must have added to each account."""
-        changes = Counter(balances_of(read.result))
+        changes = _balances(read)
         changes.subtract(self.certain)
         return changes
 

@@ -5,7 +5,13 @@ from cheating_store import LOAD_S, Data, Store, apply, only_reads, run_store
 
 pytestmark = pytest.mark.slow
 
-CASES = [("set", ("read", "write")), ("set", ("add", "elements")), ("append", ("txn",))]
+CASES = [
+    ("set", ("read", "write")),
+    ("set", ("add", "elements")),
+    ("append", ("txn",)),
+    ("counter", ("increment", "count")),
+    ("bank", ("transfer", "balances")),
+]
 
 
 class LosesOneReply(Store):
