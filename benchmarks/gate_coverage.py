@@ -2,9 +2,10 @@
 
     python benchmarks/gate_coverage.py [--checkout FOLDER] [--folder FOLDER] [PYTEST_ARGUMENT...]
 
-The ``.venv`` of the checkout needs Python 3.12 or newer, and ``pip install coverage``. On 3.11,
-tracing would slow the nodes until tests fail. Lines are missed in a process that is killed, or that
-gets no environment. The data stays in --folder, with the test that has started each process.
+The ``.venv`` of the checkout needs ``pip install coverage``, and Python 3.12 or newer: its
+``sys.monitoring`` reports each line only once, so nodes keep to their timeouts. Lines are missed in
+a process that is killed, or that gets no environment. The data stays in --folder, with the test
+that has started each process.
 """
 
 import argparse

@@ -7,8 +7,10 @@ also pass. "Under load" means before the final reads.
 * All workloads: a node stops serving reads, unless every node answered a read before the first
   fault. Checkers see only what the client reports, so garbage without a closing newline counts as a
   timeout, not as a wrong answer.
-* ``register``: with the guarantee ``durable``, ``cas`` wrongly returns False.
-* ``set``: with the guarantee ``durable``, an element whose add timed out is read and then lost.
+* ``register``: with the guarantee ``durable``, ``cas`` wrongly returns False, or nodes disagree
+  about a write with an unknown outcome.
+* ``set``: with the guarantee ``durable``, an element whose add timed out is read and then lost, or
+  stays at only some nodes.
 * ``append``: with a model that ignores real time, nodes disagree about an append with an unknown
   outcome.
 * ``bank``: a read under load is wrong, but its total is 0 and no account has paid or received more

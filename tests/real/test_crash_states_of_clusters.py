@@ -306,7 +306,7 @@ def test_states_that_wait_for_a_wrong_replica_keep_a_search_from_passing_but_not
     tmp_path,
 ):
     """Their recovery timeout is longer than the budget. The store promises no single log and
-    prints no events, since either would convict it at once.
+    prints no events, since either would show its bug at once.
     """
     silent = """["sh", "-c", 'exec "$@" >/dev/null', "sh", *super().command(node)]"""
     store = subclass(tmp_path, "one_log = False", f"def command(self, node): return {silent}")

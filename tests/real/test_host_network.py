@@ -187,7 +187,8 @@ def test_packets_are_lost_doubled_and_reordered(lab: NamespaceLab, network: Host
     before = network.packets()
     fault = LinkFault(delay_ns=5 * MS, jitter_ns=20 * MS, loss=0.1, duplication=0.1)
     network.degrade([("n1", "n2")], fault)
-    arrivals = lab.arrivals("n1", "n2", packets=500, wait_s=1.0, expected=435)
+    fewest = 500 - 85 + 20  # with the most losses and the fewest duplicates that pass below
+    arrivals = lab.arrivals("n1", "n2", packets=500, wait_s=1.0, expected=fewest)
     came = [number for number, _ in arrivals]
     counts = network.packets()
 
