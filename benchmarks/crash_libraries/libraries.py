@@ -17,7 +17,8 @@ from typing import Any, NamedTuple
 from engines import opener
 from load import Load
 
-from reprise.child_process import Answer, explore
+from reprise.child_process import Answer
+from reprise.forked_explore import explore
 
 HERE = Path(__file__).resolve().parent
 _PACKAGES = "site-packages"
