@@ -209,13 +209,11 @@ def _find_change(
         return result
     reverts = Reverts(clone, result.commit, folder)
     alike = (earlier.guilty_hunks for earlier in order.likely if earlier.commit == result.commit)
-    still_there = _still_in(result.commit, other_bugs)
     # A simulation would only repeat the parent's runs. Who knows the rate is in a hurry.
     if order.known_rate or order.run.read_results().world == "sim":
         parent = taken_from(history.parents(result.commit)[0], other_bugs)
-        reverted = taken_from(reverts.commit_without(reverts.edits), still_there)
-        _share_runs(tester, parent, reverted)
-    test_hunks = without(still_there, test)
+        test = partial(_test_like, order, tester, parent)
+    test_hunks = without(_still_in(result.commit, other_bugs), test)
     result.cure = cure_of(result.commit, reverts, test_hunks, next(filter(None, alike), ()))
     return result
 
@@ -255,10 +253,18 @@ def _test(
         order.keep()
 
 
-def _share_runs(tester: CommitTester, tested: str, other: str) -> None:
-    """Let the runs of a `tested` commit count for an `other` one, if that has the same files."""
-    if tested in tester.made and not git_text(tester.clone.folder, "diff-tree", tested, other):
-        tester.made.setdefault(other, tester.made[tested])
+def _test_like(
+    order: BisectionOrder, tester: CommitTester, tested: str, commit: str, clean_needed: int | None
+) -> TestedCommit:
+    """Test `commit`, with the runs of the `tested` one if it has the same files.
+
+    Not so after a failed build. If no build works for the moment, the revert of all hunks would be
+    the only cure, and would blame harmless ones for good.
+    """
+    may_share = tested in tester.made and not any(runs.error for runs in tester.made.values())
+    if may_share and not git_text(tester.clone.folder, "diff-tree", tested, commit):
+        tester.made.setdefault(commit, tester.made[tested])
+    return _test(order, tester, commit, clean_needed)
 
 
 def _still_in(commit: str, changes: Sequence[GuiltyChange]) -> list[GuiltyChange]:
