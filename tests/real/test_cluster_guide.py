@@ -53,7 +53,8 @@ def test_the_guide_goes_from_the_planted_commit_to_its_fix(tmp_path):
         if " nightly " in command:
             memory = json.loads((tmp_path / "store/memory/cluster/causes.json").read_text())
             nights.append((done.returncode, {cause["state"] for cause in memory["causes"]}))
-            run = next(iter(re.findall(r"reproduce: \S*reprise replay (\S+)", done.stdout)), run)
+            page = (max(tmp_path.glob("store/nights/cluster/2*")) / "index.html").read_text()
+            run = next(iter(re.findall(r"reprise replay (\S+/shrunk)", page)), run)
         else:
             assert done.returncode == 0, (command, done.stdout, done.stderr)
 

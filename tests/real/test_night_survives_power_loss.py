@@ -6,6 +6,7 @@ from contextlib import redirect_stderr, redirect_stdout
 from functools import partial
 from io import StringIO
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 
@@ -61,8 +62,9 @@ def explore(plan: Path, next_night: Callable[[Path], object], **options) -> None
         with redirect_stderr(sys.stdout):  # its progress names the failure
             assert nightly(plan, data / "store") == 1
 
-    # The forked checks inherit the modules that this one imports.
-    check(next_night, plan.parent / "empty", "")
+    # The forked checks inherit the modules that these import. Only a second night draws trends.
+    for _ in range(2):
+        next_night(plan.parent / "empty")
     answer = reprise.explore(
         first_night, partial(check, next_night), store=plan.parent / "explored", **options
     )
@@ -87,6 +89,10 @@ def test_the_next_night_can_begin_after_each_crash_and_knows_the_bug(tmp_path, m
 def test_no_crash_of_a_night_that_shrinks_breaks_the_next_or_hides_a_bug(tmp_path):
     """The next night's build fails. So it runs to its end, but cannot find the bug again."""
     plan = write_plan(tmp_path / "first.toml", 'shrink = "5s"')
-    following = write_plan(tmp_path / "next.toml", 'build = "false"')
 
-    explore(plan, lambda store: nightly(following, store, "--quiet"), budget="50m")
+    def next_night(store: Path) -> None:
+        # Checks run at once, and nights in one folder would wait for each other.
+        with TemporaryDirectory() as folder:
+            nightly(write_plan(Path(folder) / "next.toml", 'build = "false"'), store, "--quiet")
+
+    explore(plan, next_night, budget="50m")
