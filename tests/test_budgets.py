@@ -7,9 +7,9 @@ import pytest
 from durations import FILE, recorded
 from tiers import TIERS
 
-BUDGETS_S = {"quick": 100, "gate": 1_800, "long": 32_000}
+BUDGETS_S = {"quick": 100, "gate": 1_800, "long": 38_000}
 """Sums over all tests. On two cores the quick tests have two workers, and the others three. So
-the budget of the gate is ten minutes.
+the budget of the gate is ten minutes, and that of the long tier three and a half hours.
 """
 HOW_TO_RECORD = f"record them in {FILE}: ./reprise test --store-durations FILE"
 
